@@ -9,21 +9,29 @@
 //! | `recognise` | finds secrets by the words around them |
 //! | `sources` | collects their values from settings, variables and files |
 //! | `search` | finds a known value in a text, however it is encoded or cut |
+//! | `fragments` | finds the parts of one that a test runner prints |
+//! | `withheld` | keeps the secrets of the command line out of plans, and puts them back |
 //! | `decode` | undoes the escapes of a text |
 //! | `syntax` | finds the parts of JSON and markup that can be replaced |
 
 mod decode;
+mod fragments;
 mod recognise;
 mod search;
 mod sources;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod withheld;
 
 pub use syntax::Syntax;
+pub use withheld::{
+    Missing, learn_command_line, name_withheld, restore, restored, withheld_variables, withhold,
+};
 
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::Verdict;
+use fragments::Fragments;
 use search::{Needle, Words};
 use serde_json::Value;
 use sources::Found;
@@ -44,7 +52,16 @@ pub fn known() -> Arc<Secrets> {
 
 /// Hides the secrets in these settings from now on, and those in the variables and files that they name.
 pub fn learn(settings: &Value) {
-    let found = sources::in_settings(settings);
+    add_known(sources::in_settings(settings));
+}
+
+fn learn_value(secret: &str) {
+    let mut found = Found::default();
+    found.add(secret);
+    add_known(found);
+}
+
+fn add_known(found: Found) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     if !known.found.includes(&found) {
         *known = Arc::new(Secrets::of(known.found.union(found)));
@@ -73,7 +90,7 @@ pub fn hide_recognised(text: &str) -> String {
 
 /// Hides the secrets in settings. Their places show them, so this includes those that are too short to be known.
 pub fn hide_in_settings(settings: &mut Value) {
-    recognise::take("", settings, &mut Vec::new());
+    recognise::replace("", settings, &mut mark_for);
     known().hide_in_value(settings);
 }
 
@@ -99,6 +116,16 @@ pub fn mask(length: usize) -> String {
     }
 }
 
+/// Whether a text has lost a secret, to a [`MARK`] or to [`withhold`].
+pub fn has_mark(text: &str) -> bool {
+    text.contains(MARK) || withheld::placeholders(text).next().is_some()
+}
+
+/// Whether that is all of the text.
+fn is_mark(text: &str) -> bool {
+    text == MARK || withheld::placeholders(text).next() == Some(0..text.len())
+}
+
 /// Where a text has a [`mask`].
 fn find_masks(text: &str) -> impl Iterator<Item = Range<usize>> {
     memchr::memmem::find_iter(text.as_bytes(), "*]").filter_map(|last_star| {
@@ -114,11 +141,18 @@ fn find_masks(text: &str) -> impl Iterator<Item = Range<usize>> {
 pub struct Secrets {
     found: Found,
     needles: Vec<Needle>,
+    fragments: Vec<Fragments>,
+    /// Those that other text may contain by chance.
+    weak: Vec<String>,
 }
 
 impl Secrets {
     fn of(found: Found) -> Secrets {
-        Secrets { needles: search::needles(&found), found }
+        let (strong, weak): (Vec<&String>, _) =
+            found.secrets.iter().partition(|secret| search::is_unmistakable(&found, secret));
+        let fragments = strong.into_iter().filter_map(|secret| Fragments::of(secret)).collect();
+        let weak = weak.into_iter().cloned().collect();
+        Secrets { needles: search::needles(&found), fragments, weak, found }
     }
 
     /// These secrets and those of some settings.
@@ -128,7 +162,11 @@ impl Secrets {
 
     /// Whether no value is known.
     pub fn is_empty(&self) -> bool {
-        self.needles.is_empty()
+        self.found.secrets.is_empty()
+    }
+
+    fn is_unmistakable(&self, secret: &str) -> bool {
+        search::is_unmistakable(&self.found, secret)
     }
 
     /// Whether this value is a secret that [`Secrets::find_unmistakable`] does not find.
@@ -138,7 +176,25 @@ impl Secrets {
 
     /// The secrets that can be removed from any bytes without changing their meaning, in order. They do not overlap.
     pub fn find_unmistakable(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        merged(search::find(&self.needles, bytes, Words::Kept))
+        merged(self.find_known(bytes, Words::Kept))
+    }
+
+    /// The same for a log, in which the passwords of URLs and the credentials of HTTP headers need not be known.
+    pub fn find_in_log(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let mut ranges = self.find_known(bytes, Words::Kept);
+        ranges.extend(find_in_text(bytes, recognise::find_anywhere));
+        merged(ranges)
+    }
+
+    fn find_known(&self, bytes: &[u8], words: Words) -> Vec<Range<usize>> {
+        let mut ranges = search::find(&self.needles, bytes, words);
+        ranges.extend(self.fragments.iter().flat_map(|fragments| fragments.find(bytes)));
+        for secret in
+            self.weak.iter().filter(|secret| memchr::memmem::find(bytes, secret.as_bytes()).is_some())
+        {
+            ranges.extend(find_in_text(bytes, |text| recognise::find_named(text, secret)));
+        }
+        ranges
     }
 
     /// A text without secrets, whose syntax stays whole.
@@ -153,10 +209,10 @@ impl Secrets {
     }
 
     fn find(&self, text: &str, words: Words) -> Vec<Range<usize>> {
-        let mut ranges = search::find(&self.needles, text.as_bytes(), words);
+        let mut ranges = self.find_known(text.as_bytes(), words);
         ranges.extend(recognise::find_anywhere(text));
         ranges.extend(find_masks(text));
-        ranges.retain(|range| text.get(range.clone()).is_some_and(|found| found != MARK));
+        ranges.retain(|range| text.get(range.clone()).is_some_and(|found| !is_mark(found)));
         merged(ranges)
     }
 
@@ -209,6 +265,17 @@ impl HistoryFilter {
     }
 }
 
+/// Searches the parts of some bytes that are UTF-8.
+fn find_in_text(bytes: &[u8], find: impl Fn(&str) -> Vec<Range<usize>>) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    let mut start = 0;
+    for chunk in bytes.utf8_chunks() {
+        ranges.extend(find(chunk.valid()).into_iter().map(|range| start + range.start..start + range.end));
+        start += chunk.valid().len() + chunk.invalid().len();
+    }
+    ranges
+}
+
 /// The ranges in order, with those that overlap joined.
 fn merged(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
     ranges.order_by_key(|range| range.start);
@@ -224,7 +291,12 @@ fn merged(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
 
 /// The text with a mark for each run of overlapping ranges.
 fn replaced(text: &str, ranges: &[Range<usize>]) -> String {
-    replaced_by(text, ranges, |_| MARK.into())
+    replaced_by(text, ranges, mark_for)
+}
+
+/// A secret that was withheld keeps the name of its variable.
+fn mark_for(secret: &str) -> String {
+    if is_mark(secret) { secret.into() } else { MARK.into() }
 }
 
 fn replaced_by(text: &str, ranges: &[Range<usize>], mut mark: impl FnMut(&str) -> String) -> String {

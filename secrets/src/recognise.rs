@@ -3,7 +3,7 @@
 //! Other text, such as a fencing token in a verdict, may look the same and be no secret. Only [`find_anywhere`] is
 //! meant for that.
 
-use super::{MARK, replaced};
+use super::replaced_by;
 use elenchus_core::sorting::OrderBy;
 use regex_automata::meta::Regex;
 use serde_json::Value;
@@ -32,6 +32,8 @@ const VALUE: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#;
 const ARGUMENT: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;-][^ \t\r\n"'&;]*))"#;
 /// The password in a URL.
 const IN_URL: &str = r#"://[^ \t\r\n/:"]*:([^ \t\r\n/"]+)@"#;
+/// The key that a web address has instead of a login, as that of Sentry does. Other servers have a user's name there.
+const IN_WEB_URL: &str = r"(?:https?|wss?)://([a-zA-Z0-9_.~%+=-]{8,})@";
 /// The credentials in an HTTP header, which may be quoted or escaped.
 const IN_HEADER: &str =
     r#"(?i-u:authorization(?:[\\"':= \[]|&quot;)+(?:basic|bearer)) +((?:[a-zA-Z0-9+/._~=-]|\\/){8,})"#;
@@ -41,11 +43,12 @@ fn compile(patterns: &[&str]) -> Vec<Regex> {
 }
 
 static IS_NAME: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[&format!("{NAME}$")]));
-static ANYWHERE: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[IN_URL, IN_HEADER]));
+static ANYWHERE: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[IN_URL, IN_WEB_URL, IN_HEADER]));
 /// Secrets in commands, statements and configuration files. Each group is one.
 static SETTINGS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     compile(&[
         IN_URL,
+        IN_WEB_URL,
         r"://([^ \t\r\n/:@]{16,})@",
         &format!(r#"{NAME}["']?[ \t]*[=:][ \t]*(?:(?i-u:bearer|basic|token) )?{VALUE}"#),
         &format!(r"(?:(?:^|[ \t])--?[a-zA-Z0-9_.-]*{NAME}|requirepass|masterauth|Bearer)[ \t]+{ARGUMENT}"),
@@ -77,10 +80,20 @@ static LIST: LazyLock<Vec<Regex>> =
 static ITEM: LazyLock<Vec<Regex>> =
     LazyLock::new(|| compile(&[r#"(?:^|,)[ \t\r\n]*(?:"([^"]+)"|'([^']+)')"#]));
 
-/// Hides the recognised secrets in the value of a key and adds them to `found`.
-pub(super) fn take(key: &str, value: &mut Value, found: &mut Vec<String>) {
+/// The recognised secrets in settings.
+pub(super) fn all_in(settings: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    replace("", &mut settings.clone(), &mut |secret| {
+        found.push(secret.to_owned());
+        String::new()
+    });
+    found
+}
+
+/// Replaces each recognised secret in the value of a key with its `mark`.
+pub(super) fn replace(key: &str, value: &mut Value, mark: &mut dyn FnMut(&str) -> String) {
     match value {
-        Value::Object(entries) => entries.iter_mut().for_each(|(key, item)| take(key, item, found)),
+        Value::Object(entries) => entries.iter_mut().for_each(|(key, item)| replace(key, item, mark)),
         // A flag and its value are two words of a command.
         Value::Array(items) if items.iter().all(Value::is_string) => {
             let line = items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
@@ -95,22 +108,35 @@ pub(super) fn take(key: &str, value: &mut Value, found: &mut Vec<String>) {
                     let until = if it.start == start { end } else { it.end.min(end) };
                     it.start - start..until - start
                 });
-                take_ranges(word, &inside.collect::<Vec<_>>(), found);
+                *word = replaced_by(word, &Vec::from_iter(inside), &mut *mark);
                 start = end + 1;
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| take("", item, found)),
+        Value::Array(items) => items.iter_mut().for_each(|item| replace("", item, mark)),
         Value::String(text) if is_secret_name(key) && !text.is_empty() && !is_harmless(key, text) => {
-            found.push(std::mem::replace(text, MARK.into()));
+            *text = mark(text);
         }
-        Value::String(text) => take_ranges(text, &find_in_setting(text), found),
+        Value::String(text) => *text = replaced_by(text, &find_in_setting(text), mark),
         _ => {}
     }
 }
 
-fn take_ranges(text: &mut String, ranges: &[Range<usize>], found: &mut Vec<String>) {
-    found.extend(ranges.iter().map(|range| text[range.clone()].to_owned()));
-    *text = replaced(text, ranges);
+/// Where a text has this secret, and the words before it show that it is one.
+pub(super) fn find_named(text: &str, secret: &str) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    let mut start = 0;
+    for line in text.split_inclusive('\n') {
+        let recognised = if line.contains(secret) { find_in_setting(line) } else { Vec::new() };
+        for range in recognised {
+            // A sentence may go on with a sign.
+            let rest = line[range.start..].strip_prefix(secret);
+            if rest.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric)) {
+                ranges.push(start + range.start..start + range.start + secret.len());
+            }
+        }
+        start += line.len();
+    }
+    ranges
 }
 
 /// Most plans have none of these words, and their reports need not compile the expressions.

@@ -60,12 +60,21 @@ pub(super) fn is_ordinary(secret: &str) -> bool {
     secret.len() <= ORDINARY_MAX && (is_word || secret.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
+fn is_public(found: &Found, secret: &str) -> bool {
+    found.public.contains(secret) || COMMON_WORDS.split_whitespace().any(|word| word == secret)
+}
+
+/// Whether every occurrence of a secret can be taken for that secret.
+pub(super) fn is_unmistakable(found: &Found, secret: &str) -> bool {
+    secret.len() >= CHARS_MIN && !is_ordinary(secret) && !is_public(found, secret)
+}
+
 /// The spellings of these secrets that decoding a text does not cover.
 pub(super) fn needles(found: &Found) -> Vec<Needle> {
     let mut spellings = BTreeSet::new();
     for secret in found.secrets.iter().filter(|secret| secret.len() >= CHARS_MIN) {
         spellings.extend(in_base64(secret));
-        if found.public.contains(secret) || COMMON_WORDS.split_whitespace().any(|word| word == secret) {
+        if is_public(found, secret) {
             continue;
         }
         let form = if is_ordinary(secret) { Form::Ordinary } else { Form::Unmistakable };

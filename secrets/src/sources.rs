@@ -1,7 +1,7 @@
 //! Collects the values of secrets: those that settings have, and those in the variables and files that they name.
 
-use super::MARK;
 use super::decode::without_percent;
+use super::has_mark;
 use super::recognise::{self, NAME, is_harmless, is_secret_name, may_have_name};
 use super::search::is_ordinary;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -52,14 +52,14 @@ impl Found {
     }
 
     /// Adds a secret, and the parts of it that a server may quote alone.
-    fn add(&mut self, secret: &str) {
+    pub fn add(&mut self, secret: &str) {
         let secret = secret.trim();
         if secret.contains('\n') {
             // Logs are read by lines. The first and last line of a key are the same in all keys.
             let lines = secret.lines().filter(|line| !line.trim_start().starts_with(['#', '-', '[']));
             return lines.for_each(|line| self.add(line));
         }
-        if secret.contains(MARK) || !self.secrets.insert(secret.into()) {
+        if secret.is_empty() || has_mark(secret) || !self.secrets.insert(secret.into()) {
             return;
         }
         self.add_recognised(secret);
@@ -72,16 +72,14 @@ impl Found {
         self.secrets.insert(token.into());
         let login = BASE64_STANDARD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         if let Some((_user, password)) = login.as_ref().and_then(|login| login.split_once(':')) {
-            self.secrets.insert(password.into());
+            self.secrets.extend((!password.is_empty()).then(|| password.into()));
         }
     }
 
     /// Adds the items of a list, the password of `USER:PASSWORD`, and the secrets in a JSON object.
     fn add_parts(&mut self, secret: &str) {
-        if let Ok(mut object @ Value::Object(_)) = serde_json::from_str(secret) {
-            let mut inside = Vec::new();
-            recognise::take("", &mut object, &mut inside);
-            return inside.iter().for_each(|secret| self.add(secret));
+        if let Ok(object @ Value::Object(_)) = serde_json::from_str(secret) {
+            return recognise::all_in(&object).iter().for_each(|secret| self.add(secret));
         }
         // The other parts of a URL or of a connection string are no secrets.
         if secret.contains("://") || !recognise::find_in_setting(secret).is_empty() {
@@ -146,9 +144,7 @@ pub(super) fn in_settings(settings: &Value) -> Found {
         secret_files: BTreeSet::new(),
         node_files: Vec::new(),
     };
-    let mut written = Vec::new();
-    recognise::take("", &mut settings.clone(), &mut written);
-    written.iter().for_each(|secret| walk.found.add(secret));
+    recognise::all_in(settings).iter().for_each(|secret| walk.found.add(secret));
     walk.value("", settings);
     walk.finish()
 }

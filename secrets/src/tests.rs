@@ -159,7 +159,7 @@ fn written_secrets_are_hidden_in_the_plan_and_wherever_they_are_quoted() {
         "files": { "db.conf": "masterauth zz14\nsecret: \"zz15 zz16\"\nport 7", "url": "amqp://:zz17@zz18@mq" },
     });
     let secrets = of(plan.clone());
-    recognise::take("", &mut plan, &mut Vec::new());
+    recognise::replace("", &mut plan, &mut mark_for);
     secrets.hide_in_value(&mut plan);
     let shown = plan.to_string();
     assert!(!shown.contains("zz"), "{shown}");
@@ -235,4 +235,105 @@ fn secrets_are_found_in_lists_properties_and_addresses() {
     ] {
         assert_eq!(hide_recognised(line), line.replace("zz", MARK));
     }
+}
+
+#[test]
+fn the_parts_that_test_runners_print_are_hidden() {
+    let secrets = of(
+        json!({ "token": "zqT7hW2mKp9xLc4RvB8nYd3sFg6JaE1u", "password": "otter-lantern-biscuit-harbour" }),
+    );
+    for (text, hidden) in [
+        ("assert 'zqT7hW2mKp9x...Yd3sFg6JaE1u' == 'a'", "assert '[redacted]...[redacted]' == 'a'"),
+        ("{'key': 'otter-l...harbour'}", "{'key': '[redacted]...[redacted]'}"),
+        ("'otter-lan[13 chars]harbour' != ''", "'[redacted][13 chars][redacted]' != ''"),
+        ("'a[9 chars]ntern-biscuit[8 chars]'", "'a[9 chars][redacted][8 chars]'"),
+        ("otter-lantern [truncated]...", "[redacted] [truncated]..."),
+        ("\"otter-lant<... truncated>", "\"[redacted]<... truncated>"),
+        ("- \t\"Kp9xLc4RvB8n\",", "- \t\"[redacted]\","),
+        ("Received: \"otter-lantern-biscuit-harboux\"", "Received: \"[redacted]x\""),
+    ] {
+        assert_eq!(prose(&secrets, text), hidden);
+        assert!(!secrets.find_unmistakable(text.as_bytes()).is_empty(), "{text}");
+    }
+}
+
+#[test]
+fn words_that_a_secret_shares_with_other_text_stay() {
+    let secrets = of(
+        json!({ "password": "test-shop-production-connection", "token": "mysql://app:zebra-1@localhost:3306/shop" }),
+    );
+    for innocent in [
+        "/srv/shop-production/store",
+        "running test...",
+        "closing connection...",
+        "app at localhost:3306/shop",
+    ] {
+        assert_eq!(prose(&secrets, innocent), innocent);
+    }
+}
+
+#[test]
+fn the_key_of_a_web_address_is_hidden_and_the_user_of_a_database_is_not() {
+    let line = "DSN=https://4f9a27c1be@errors.example/1";
+    assert_eq!(prose(&Secrets::default(), line), "DSN=https://[redacted]@errors.example/1");
+    let log = [b"\xff ", line.as_bytes()].concat();
+    assert_eq!(Secrets::default().find_in_log(&log).first(), Some(&(14..24)));
+    for innocent in
+        ["postgres://reporting_user@db/x", "https://git@example.org", "https://example.org/@somebody"]
+    {
+        assert_eq!(prose(&Secrets::default(), innocent), innocent);
+    }
+}
+
+#[test]
+fn a_weak_password_leaves_a_log_only_where_it_is_named() {
+    let log = "open sesame\nlogin with --password=sesame.\npassword=sesamestreet\n";
+    let found = of(json!({ "password": "sesame" })).find_unmistakable(log.as_bytes());
+    assert_eq!(
+        replaced(log, &found),
+        "open sesame\nlogin with --password=[redacted].\npassword=sesamestreet\n"
+    );
+}
+
+#[test]
+fn only_the_secrets_of_the_command_line_are_withheld() {
+    let arguments = [
+        "test",
+        "--system",
+        "redis",
+        "--set",
+        r#"env.DB_PASSWORD="ze\"bra-1""#,
+        "--",
+        "t",
+        "--token",
+        "lion",
+    ];
+    let mut plan = json!({
+        "env": { "DB_PASSWORD": "ze\"bra-1", "COPY": "a ze\"bra-1", "API_TOKEN": "written-1", "PASSWORD": "redis" },
+        "command": ["t", "--token", "lion", "lion.py"],
+    });
+    let known = of(json!(arguments)).with(&plan);
+    let mut withheld = withheld::Withheld::new();
+    withheld.arguments = arguments.map(String::from).into();
+    withheld.name_secrets(&known);
+    withheld.withhold(&known, &mut plan);
+    let stored = |secret: &str| {
+        let (name, _) = withheld.values.iter().find(|(_, value)| *value == secret).unwrap();
+        format!("[redacted${name}]")
+    };
+    let password = stored("ze\"bra-1");
+    let wanted = json!({
+        "env": { "DB_PASSWORD": password, "COPY": format!("a {password}"), "API_TOKEN": "written-1", "PASSWORD": "redis" },
+        "command": ["t", "--token", stored("lion"), "lion.py"],
+    });
+    assert_eq!(plan, wanted);
+    hide_in_settings(&mut plan);
+    assert_eq!(plan["command"], wanted["command"]);
+}
+
+#[test]
+fn a_file_cannot_ask_for_any_other_variable() {
+    let text = "[redacted$CARGO_PKG_NAME] [redacted$ELENCHUS_SECRET_77] [redacted]";
+    assert_eq!(restored(text), text);
+    assert_eq!(Vec::from_iter(Missing::check(text).unwrap_err().variables), ["ELENCHUS_SECRET_77"]);
 }
