@@ -128,7 +128,7 @@ impl Redis {
             let channel = value.words.get(1).map(|channel| names::word(channel)).unwrap_or_default();
             return Some((
                 Kind::Push,
-                names::shortened(format!("{} {channel}", names::word(first)).trim_end()),
+                names::shortened(format!("{} {channel}", names::identifier(first)).trim_end()),
             ));
         }
         let shape = match value.tag {
@@ -171,7 +171,7 @@ impl Decoder for Redis {
 /// The command and its first key. A script has one name, whether it is sent as its text or as its hash.
 fn name(words: &[Vec<u8>]) -> Option<String> {
     const HASH_CHARS: usize = 6;
-    let verb = names::word(words.first()?).to_ascii_uppercase();
+    let verb = names::identifier(words.first()?).to_ascii_uppercase();
     let script = |hash: &str| {
         let key = words.get(3).filter(|_| words[2] != b"0").map(|key| names::word(key)).unwrap_or_default();
         format!(
