@@ -193,6 +193,9 @@ enum Command {
     /// Run the planned trial in a directory
     #[command(hide = true)]
     Trial(trial::TrialArgs),
+    /// Print a variable of a running trial, for the exports of `up`
+    #[command(hide = true)]
+    Variable(up::VariableArgs),
     /// Run the nodes of this host and inject faults into them
     #[cfg(target_os = "linux")]
     #[command(hide = true, subcommand)]
@@ -336,6 +339,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
             Ok(test::run(&args, registry))
         }
         Command::Up(args) => up::run(*args, registry),
+        Command::Variable(args) => up::print_variable(&args),
         Command::Fault(args) => fault::run(&args),
         Command::Campaign(args) => campaign::run(&args, registry),
         Command::Hunt(mut args) => {

@@ -12,6 +12,7 @@ use crate::registry::Registry;
 use crate::run::application::protocol::{self, Environment, Request, Status};
 use crate::run::launch::{self, carry_out};
 use crate::store::remove::{Part, remove};
+use crate::terminal;
 use clap::{Arg, Args};
 use elenchus_host::shell::quoted;
 use nix::sys::signal::{Signal, kill};
@@ -124,11 +125,9 @@ fn describe(trial: &TrialSpec, folder: &Path, environment: &Environment) -> Resu
     output!();
     fault::print_nodes(&status);
     output!();
-    for (name, value) in &environment.declared {
-        output!("export {name}={}", quoted(value));
-    }
-    for (name, value) in environment.general.iter().filter(|(name, _)| name.starts_with("ELENCHUS_")) {
-        output!("export {name}={}", quoted(value));
+    let general = environment.general.iter().filter(|(name, _)| name.starts_with("ELENCHUS_"));
+    for (name, value) in environment.declared.iter().chain(general) {
+        output!("{}", export(folder, name, value));
     }
     output!("\nlogs:");
     for process in trial.instances_and_workers() {
@@ -136,6 +135,34 @@ fn describe(trial: &TrialSpec, folder: &Path, environment: &Environment) -> Resu
     }
     output!("\nThe cluster is up. Inject faults with `elenchus fault`, and press Ctrl-C to stop it.");
     Ok(())
+}
+
+/// A line for a shell. The terminal must not show a secret, so such a line asks the trial for the value.
+fn export(folder: &Path, name: &str, value: &str) -> String {
+    let plain = format!("export {name}={}", quoted(value));
+    if terminal::shown(&plain) == plain {
+        return plain;
+    }
+    let program = std::env::current_exe().unwrap_or_else(|_| "elenchus".into());
+    let [program, folder] = [&*program, folder].map(Path::to_string_lossy);
+    format!("export {name}=\"$({} variable {} {})\"", quoted(&program), quoted(&folder), quoted(name))
+}
+
+/// Arguments of the hidden command `variable`.
+#[derive(Debug, Args)]
+pub struct VariableArgs {
+    /// Directory of a running trial
+    folder: PathBuf,
+    /// Name of the variable
+    name: String,
+}
+
+/// Prints the value for an [`export`]. Only the trial's own user gets an answer.
+pub fn print_variable(args: &VariableArgs) -> Ended {
+    let environment: Environment = protocol::ask(&args.folder, &Request::Environment).map_err(usage)?;
+    let value = environment.declared.get(&args.name).or(environment.general.get(&args.name));
+    terminal::secret(value.ok_or_else(|| usage(format!("the trial has no variable {}", args.name)))?);
+    Ok(Exit::Valid)
 }
 
 /// Starts the command below a keeper, which ends its processes even if this one is killed.

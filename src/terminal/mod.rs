@@ -32,8 +32,18 @@ macro_rules! message {
 
 /// See `output!`.
 pub(crate) fn line(text: Arguments<'_>) {
+    write_stdout((shown(&text.to_string()) + "\n").as_bytes());
+}
+
+/// What `output!` prints for this text.
+pub(crate) fn shown(text: &str) -> String {
     // A result is JSON or prose, and the search for JSON tells them apart.
-    write_stdout((visible(&secrets::hide_as(Syntax::Json, &text.to_string())) + "\n").as_bytes());
+    visible(&secrets::hide_as(Syntax::Json, text))
+}
+
+/// Writes a value as it is, for a shell that has asked for it. Nothing else may print a secret.
+pub(crate) fn secret(value: &str) {
+    write_stdout(format!("{value}\n").as_bytes());
 }
 
 /// See `message!`.
