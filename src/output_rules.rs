@@ -32,7 +32,7 @@ const ALLOWED: [(&str, &str); 7] = [
         "src/run/event_loop/log.rs src/check/recorded/page.rs report/src/pictures/canvas.rs src/campaigns/bundle/mod.rs",
     ),
     (
-        "a campaign or a plan must run again, with the secrets that are written in it",
+        "a campaign or a plan must run again, with the secrets that the user's file has; it withholds the others",
         "src/plan/stored.rs src/cli/test/mod.rs src/reproduce/replay.rs src/reproduce/shrink/output.rs \
          src/reproduce/shrink/live/campaign.rs src/reproduce/shrink/live/mod.rs src/reproduce/shrink/live/runs.rs \
          src/reproduce/shrink/live/experiment.rs \

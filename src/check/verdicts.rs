@@ -8,6 +8,7 @@ use elenchus_core::figure;
 use elenchus_core::history::Malformed;
 use elenchus_core::store::history_file::HistoryError;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_secrets::Missing;
 use elenchus_systems::described::client::{self, MissingKind};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -86,10 +87,10 @@ pub(crate) fn checkers(plan: &TrialSpec, registry: &Registry) -> Result<Vec<Box<
     Ok(workload.ok_or_else(|| JudgeError::Workload(plan.workload.clone()))?.checkers())
 }
 
-/// The plan of the trial in `folder`.
+/// The plan of the trial in `folder`. It has the secrets of its command line if their variables are set.
 pub fn plan(folder: &Path) -> Result<TrialSpec, JudgeError> {
     let path = folder.join(file::PLAN);
-    let plan = read_json::<TrialSpec>(&path);
+    let plan = read_plan(&path);
     // A missing client kind is the better error, and a kind of the same name must not stand in for it.
     if !plan.as_ref().is_ok_and(|plan| plan.cluster.is_none())
         && let Ok(stored) = read_json::<serde_json::Value>(&path)
@@ -97,6 +98,24 @@ pub fn plan(folder: &Path) -> Result<TrialSpec, JudgeError> {
         client::check_stored(&stored["cluster"]["client"])?;
     }
     Ok(plan.inspect(TrialSpec::learn_secrets)?)
+}
+
+fn read_plan(path: &Path) -> Result<TrialSpec, ReadError> {
+    let text = files::text_file::read(path).map_err(|error| ReadError::Read { path: path.into(), error })?;
+    let invalid = |what: &dyn ToString| ReadError::Format { path: path.into(), what: what.to_string() };
+    if Missing::check(&text).is_ok() {
+        return serde_json::from_slice(text.as_bytes()).map_err(|error| invalid(&error));
+    }
+    let mut stored = serde_json::from_slice(text.as_bytes()).map_err(|error| invalid(&error))?;
+    elenchus_secrets::restore(&mut stored);
+    let text = stored.to_string();
+    let plan: TrialSpec =
+        serde_json::from_slice(text.as_bytes()).map_err(|error| match Missing::check(&text) {
+            Err(missing) => invalid(&missing),
+            Ok(()) => invalid(&error),
+        })?;
+    plan.require_secrets_of_checks().map_err(|missing| invalid(&missing))?;
+    Ok(plan)
 }
 
 /// Leaves `verdicts.json` in `folder`.

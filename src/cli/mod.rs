@@ -306,7 +306,9 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
     }
     // A bundled node has no secrets, and must start quickly.
     if arguments.get(1).is_some_and(|word| word != "node") {
-        secrets::learn(&arguments[1..].iter().map(|word| word.to_string_lossy()).collect());
+        secrets::learn_command_line(
+            arguments[1..].iter().map(|word| word.to_string_lossy().into()).collect(),
+        );
     }
     let command = || command(registry).long_version(embedded.version);
     let parsed = command().try_get_matches_from(&arguments).or_else(|error| match error.kind() {

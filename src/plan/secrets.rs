@@ -1,6 +1,7 @@
-//! Makes the secrets of a plan known to this process, which then hides them in all its output.
+//! The secrets of a plan: this process hides them in all its output, and stores none of its command line.
 
 use super::TrialSpec;
+use elenchus_secrets::Missing;
 use serde_json::{Value, json};
 use std::sync::{Mutex, PoisonError};
 
@@ -29,5 +30,29 @@ impl TrialSpec {
             elenchus_secrets::learn(&settings);
             *searched = settings;
         }
+    }
+
+    /// The text of its `plan.json`.
+    pub(crate) fn stored_text(&self) -> serde_json::Result<String> {
+        let whole = serde_json::to_value(self)?;
+        let mut stored = whole.clone();
+        elenchus_secrets::withhold(&mut stored);
+        // A value has its keys sorted, and the plan's own order reads better.
+        let text = if stored == whole {
+            serde_json::to_string_pretty(self)
+        } else {
+            serde_json::to_string_pretty(&stored)
+        };
+        Ok(text? + "\n")
+    }
+
+    /// An error if it was stored without a secret that the user has not given again. It cannot run then.
+    pub(crate) fn require_secrets(&self) -> Result<(), Missing> {
+        Missing::check(&json!(self).to_string())
+    }
+
+    /// The same for the parts that decide a verdict. Most plans can be checked without their secrets.
+    pub(crate) fn require_secrets_of_checks(&self) -> Result<(), Missing> {
+        Missing::check(&json!([self.log_patterns, self.audit_table(), self.checkers]).to_string())
     }
 }

@@ -25,8 +25,8 @@ pub(crate) fn store_plan(trial: &TrialSpec, directory: &Path) -> io::Result<()> 
         Ok(json.replace(&escaped(system.path())?, &escaped(&copy)?))
     };
     // The plan comes first: it shows that the directory is ours.
-    let plan = moved(serde_json::to_string_pretty(&trial.clone().with_drawn())?)?;
-    files::write_verbatim(&directory.join(file::PLAN), (plan + "\n").as_bytes())?;
+    let plan = moved(trial.clone().with_drawn().stored_text()?)?;
+    files::write_verbatim(&directory.join(file::PLAN), plan.as_bytes())?;
     if let Some(settings) = settings(trial) {
         let keys: Value = serde_json::from_str(&moved(settings.to_string())?)?;
         let text =
@@ -45,6 +45,7 @@ fn settings(trial: &TrialSpec) -> Option<Value> {
             .retain(|name, _| name == "faults" || is_drawn(name) || trial.command_faults.contains_key(name));
     }
     let mut keys = json!(keys);
+    secrets::withhold(&mut keys);
     secrets::hide_in_settings(&mut keys);
     Some(keys)
 }

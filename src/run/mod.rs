@@ -56,7 +56,7 @@ mod phases;
 mod private_tmp;
 mod probe;
 pub mod progress;
-mod redact;
+pub(crate) mod redact;
 pub mod script_generator;
 pub(crate) mod sharing;
 pub mod shutdown;

@@ -37,7 +37,8 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
         record: Redaction::read(folder).unwrap_or_default(),
     };
     let mut has_failed = false;
-    let paths = if secrets.is_empty() { Vec::new() } else { text_files(folder) };
+    let mut paths = text_files(folder);
+    paths.retain(|path| !secrets.is_empty() || is_log(path));
     for path in paths {
         if let Err(error) = redactor.file(folder, &path) {
             message!("elenchus: cannot remove the secrets from {}: {error}", folder.join(path).display());
@@ -46,13 +47,19 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
     }
     let mut record = redactor.record;
     let variables = plan.cluster.iter().flat_map(|cluster| cluster.secrets()).map(|(_, variable)| variable);
-    let is_removed = |variable: &&str| std::env::var(variable).is_ok_and(|it| !secrets.is_ordinary(&it));
+    let set = variables.filter_map(|variable| Some((variable.to_owned(), std::env::var(variable).ok()?)));
+    let removed = set.chain(secrets::withheld_variables()).filter(|(_, value)| !secrets.is_ordinary(value));
     if !has_failed {
-        record.variables = variables.filter(is_removed).map(str::to_owned).collect();
+        record.variables.extend(removed.map(|(variable, _)| variable));
     }
     if let Err(error) = record.write(folder) {
         message!("elenchus: cannot write {}: {error}", Redaction::path(folder).display());
     }
+}
+
+/// Whether other programs have written this file, which is relative to the trial's directory.
+fn is_log(path: &Path) -> bool {
+    path.starts_with(file::LOGS) || path.extension().is_some_and(|extension| extension == "log")
 }
 
 /// The regular files to redact, relative to the trial's directory. Links could lead anywhere.
@@ -125,7 +132,11 @@ impl Redactor<'_> {
             // A block ends with a line, unless that is very long.
             let read = text.take(PIECE_MAX as u64).read_to_end(&mut block);
             let read = read.and_then(|_| text.take(16 * PIECE_MAX as u64).read_until(b'\n', &mut block));
-            let found = self.secrets.find_unmistakable(&block);
+            let found = if is_log(name) {
+                self.secrets.find_in_log(&block)
+            } else {
+                self.secrets.find_unmistakable(&block)
+            };
             if !found.is_empty() && name.starts_with(file::LOGS) {
                 self.compare(name, lines_before, &block, &found);
             }

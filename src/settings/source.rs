@@ -10,7 +10,7 @@ use super::layers::{self, Table};
 use super::selection::Selection;
 use super::{Campaign, CampaignError, fields, old_keys};
 use crate::files::text_file;
-use elenchus_secrets::{self as secrets, MARK};
+use elenchus_secrets::{self as secrets, MARK, Missing};
 use elenchus_systems::catalogue::Entry;
 use elenchus_systems::described::description::Compose;
 use std::path::{Path, PathBuf};
@@ -106,6 +106,9 @@ impl Source {
                 );
                 return Err(source.invalid((at, what)));
             }
+            Missing::check(&secrets::restored(&text))
+                .map_err(|missing| CampaignError::Invalid(format!("{}: {missing}", path.display())))?;
+            source.base.iter_mut().for_each(|(_, value)| layers::map_strings(value, &secrets::restored));
             source.refuse_draft()?;
             let absolute = std::path::absolute(path).map_err(unreadable)?;
             source.directory = absolute.parent().map_or_else(PathBuf::new, Path::to_path_buf);

@@ -1,8 +1,11 @@
 //! Undoes what a killed trial left behind: processes, faults, containers and files on hosts.
 
 use super::remove::{Part, remove};
-use crate::files::{Store, file, lock, read_limited};
+use crate::check::verdicts;
+use crate::files::redaction::Redaction;
+use crate::files::{Store, TrialEnd, TrialRecord, file, lock, read_json, read_limited};
 use crate::run::commands::{Outstanding, UndoJournal};
+use crate::run::redact;
 use elenchus_host::local::{Healed, heal};
 use elenchus_host::ssh::undo;
 use std::path::{Path, PathBuf};
@@ -99,12 +102,38 @@ pub(crate) fn heal_trial(folder: &Path) -> Result<Option<String>, String> {
         let has_done_more = !done.is_empty();
         done.splice(..0, killed.map(|killed| healed(&killed, had_data, has_done_more)));
     }
+    redact_if_killed(folder);
     if let Some(why) = failed {
         return Err(format!(
             "{why}\nthe trial's cluster is gone, so they are not retried; everything else was healed"
         ));
     }
     Ok((!done.is_empty()).then(|| done.join("; ")))
+}
+
+/// Removes the secrets from the logs of a trial that could not do so itself. Every `heal` tries that, because the user
+/// may have set the variables of the secrets since the last one.
+fn redact_if_killed(folder: &Path) {
+    let has_ended = read_json::<TrialRecord>(&folder.join(file::TRIAL))
+        .is_ok_and(|record| record.end != TrialEnd::Running);
+    if has_ended || lock::is_running(folder) {
+        return;
+    }
+    let Ok(plan) = verdicts::plan(folder) else { return };
+    redact::trial(&plan, folder);
+    let removed = Redaction::read(folder).unwrap_or_default().variables;
+    let named =
+        plan.cluster.iter().flat_map(|cluster| cluster.secrets()).map(|(_, variable)| variable.to_owned());
+    let withheld = plan.require_secrets().err().into_iter().flat_map(|missing| missing.variables);
+    let is_lacking = |variable: &String| !removed.contains(variable) && std::env::var_os(variable).is_none();
+    let lacking = Vec::from_iter(named.chain(withheld).filter(is_lacking));
+    if !lacking.is_empty() {
+        message!(
+            "elenchus: the logs in {} may still have secrets; set {} as in the trial, and run `elenchus heal` again",
+            folder.display(),
+            lacking.join(", ")
+        );
+    }
 }
 
 /// Runs the commands that undo the faults of a trial, and names them.

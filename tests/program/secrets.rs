@@ -1,13 +1,15 @@
 //! No output has a secret, however it was given and whoever repeats it.
 #![cfg(target_os = "linux")]
 
+use crate::causes;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, detached, is_here, live, program_command, text};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 const CAMPAIGN: &str = r#"name = "db"
 nodes = 1
@@ -166,6 +168,8 @@ fn no_output_has_a_planted_secret() {
     step(&format!("{campaign} --resume"), &FLAGS, true, 1);
     assert!(!store.0.join("store/db/campaign-1.2").exists(), "the campaign resumes");
     expect_clean_files();
+    let plan = fs::read_to_string(trial.join("plan.json")).unwrap();
+    assert!(!plan.contains("ZqList") && !plan.contains("ZqSet"), "{plan}");
 
     // Later commands know neither the variables nor the files.
     FILES.iter().for_each(|(name, _)| fs::write(store.0.join(name), "").unwrap());
@@ -234,4 +238,32 @@ command = ["sh", "-c", 'echo "login with $DB_PASSWORD"; exec "$@"', "sh", "#;
     assert!(said.contains("login with [redacted]") && !said.contains("sesame"), "{said}");
     let (code, said) = store.run("report --bundle store/latest");
     assert!(code == Some(254) && said.contains("set WEAK as it was in the trial"), "{said}");
+}
+
+#[test]
+fn heal_asks_for_the_secret_of_an_undo_command_and_then_runs_it() {
+    let schedule = "schedule = [{ at = '200ms', for = '50s', fault.mine.nodes = 'n1' }]";
+    let fault = "[fault.mine]\ninject = 'touch {campaign}/injected'\nheal = 'true'";
+    let Some(store) = causes::project(&format!("{schedule}\n{}\n{fault}", causes::CAMPAIGN)) else { return };
+    let _turn = live::turn();
+    let heal = "fault.mine.heal=echo --password ZqUndo_7 > {campaign}/healed";
+    let mut program = program_command();
+    program.args(["test", "c.toml", "--time-limit", "60s", "--set", heal]).current_dir(&store.0);
+    let mut killed = program.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let deadline = Instant::now() + Duration::from_secs(45);
+    while !store.0.join("injected").exists() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    assert!(!fs::read_to_string(store.0.join("store/latest/undo.jsonl")).unwrap().contains("ZqUndo"));
+
+    // The trial's processes take a moment to end.
+    while !store.run("heal").1.contains("set the variable ELENCHUS_SECRET_1") {
+        assert!(Instant::now() < deadline, "{}", store.run("heal").1);
+    }
+    let healed =
+        program_command().arg("heal").current_dir(&store.0).env("ELENCHUS_SECRET_1", "ZqUndo_7").status();
+    assert!(healed.unwrap().success());
+    assert_eq!(fs::read_to_string(store.0.join("healed")).unwrap(), "--password ZqUndo_7\n");
 }

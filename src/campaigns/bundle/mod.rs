@@ -22,7 +22,7 @@ use crate::files::logs::decompressed;
 use crate::run::live_checks;
 use elenchus_report::folder::Folder;
 use elenchus_report::{Content, log_lines};
-use elenchus_secrets::{self as secrets, MARK, Syntax};
+use elenchus_secrets::{self as secrets, Syntax};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use scrub::Scrubber;
@@ -86,7 +86,7 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf
         };
         for (path, text) in &sources.files {
             let clean = scrubber.source(path, text);
-            if clean != *text || clean.contains(MARK) {
+            if clean != *text || secrets::has_mark(&clean) {
                 sources
                     .remarks
                     .push(format!("campaign/{}: a secret or local path was replaced", path.display()));

@@ -39,7 +39,11 @@ impl Scrubber {
     pub fn new(plan: &TrialSpec, directory: &Path, sources: &Sources) -> Result<Scrubber, String> {
         let removed = Redaction::read(directory).map_err(|why| why.to_string())?.variables;
         let mut unset = None;
-        for (key, variable) in plan.cluster.iter().flat_map(|cluster| cluster.secrets()) {
+        let named = plan.cluster.iter().flat_map(|cluster| cluster.secrets());
+        let withheld = plan.require_secrets().err().map(|missing| missing.variables).unwrap_or_default();
+        let withheld =
+            withheld.iter().map(|variable| ("a secret of its command line".into(), variable.as_str()));
+        for (key, variable) in named.chain(withheld) {
             if env::var(variable).is_ok() {
                 continue;
             }

@@ -32,6 +32,7 @@ impl Worker {
         elenchus_host::memory::release_unused();
         let mut command = Command::new(program()?);
         command.arg("judge").stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.envs(elenchus_secrets::withheld_variables());
         match job.path == "-" {
             true => command
                 .arg(serde_json::to_string(&Request::Judge(Box::new(job.clone())))?)

@@ -243,7 +243,13 @@ pub(super) fn prepare(
     let prepared = create(store, &trial.name, time, member).and_then(|folder| {
         plan::store_plan(trial, &folder)?;
         if let Some(text) = text {
-            files::write_verbatim(&folder.join(file::CAMPAIGN), text.as_bytes())?;
+            // The file may have a secret that the command line has too.
+            let mut text = text.into();
+            elenchus_secrets::withhold(&mut text);
+            files::write_verbatim(
+                &folder.join(file::CAMPAIGN),
+                text.as_str().unwrap_or_default().as_bytes(),
+            )?;
         }
         Ok(folder)
     });

@@ -95,6 +95,7 @@ impl CampaignPlan {
             }
             trial.again = trial.settings.command(registry.program_name(), file, &needless);
             trial.learn_secrets();
+            secrets::name_withheld();
             if trial.cluster.is_some() {
                 trial.again = secrets::hide_in_command(&trial.again);
             }

@@ -20,6 +20,7 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
     plan: &TrialSpec,
     body: impl AsyncFnOnce(&SqlConnector, LocalFuture<'_, ()>) -> T,
 ) -> Result<T, String> {
+    plan.require_secrets().map_err(|missing| format!("{}: {missing}", file::PLAN))?;
     let created = files::temporary_trial("elenchus-replay-");
     let (directory, folder) =
         created.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
@@ -36,7 +37,8 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
         ..plan.clone()
     };
     // With a plan it is a trial, which `heal` accepts.
-    files::write_verbatim_json(&folder.join(file::PLAN), &plan)
+    let text = plan.stored_text().map_err(|error| error.to_string())?;
+    files::write_verbatim(&folder.join(file::PLAN), text.as_bytes())
         .map_err(|e| format!("{}: {e}", folder.display()))?;
     // With local nodes, `body` runs in another process.
     let result = folder.join("result.json");

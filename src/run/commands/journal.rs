@@ -8,10 +8,12 @@ use elenchus_core::host::Host;
 use elenchus_core::outcome::Cause;
 use elenchus_core::quantity::Span;
 use elenchus_host::docker::{Engine, NOT_RUNNING, Project};
+use elenchus_secrets::{self as secrets, Missing};
 use elenchus_systems::described::command::Invocation;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -44,6 +46,14 @@ impl Undo {
             limit: Span(Duration::ZERO),
             place: Place::Project { host: project.engine.host.clone(), name: project.name.clone() },
         }
+    }
+
+    /// The same with a `change` to the JSON of its command.
+    fn changed(&self, change: fn(&mut Value)) -> Result<Undo, Cause> {
+        let mut command = json!(self.command);
+        change(&mut command);
+        let command = serde_json::from_value(command).map_err(|error| error.to_string())?;
+        Ok(Undo { command, ..self.clone() })
     }
 
     async fn run(&self, host: &dyn Host) -> Result<(), Cause> {
@@ -141,7 +151,7 @@ impl UndoJournal {
     /// injected.
     pub fn record(&self, undo: Undo) -> Result<(), Cause> {
         if !self.is_pending(&undo.description) {
-            self.append(&Line::Pending(undo.clone()))?;
+            self.append(&Line::Pending(undo.changed(secrets::withhold)?))?;
             self.pending.borrow_mut().push(undo);
         }
         Ok(())
@@ -166,6 +176,9 @@ impl UndoJournal {
     pub async fn undo(&self, description: &str) -> Result<(), Cause> {
         let undo = self.pending.borrow().iter().find(|undo| undo.description == description).cloned();
         let Some(undo) = undo else { return Ok(()) };
+        let undo = undo.changed(secrets::restore)?;
+        Missing::check(&json!(undo.command).to_string())
+            .map_err(|missing| format!("{description}: {missing}"))?;
         let host = undo.place.reach(undo.limit.0).await.map_err(|why| format!("{description}: {why}"))?;
         let ran = undo.run(&*host).await;
         if ran.is_ok() || undo.place.has_lost_its_cluster() {

@@ -39,6 +39,7 @@ pub(crate) fn start_in(
     command.args(previous_isolation().map(|means| format!("--previous-isolation={means}")));
     command.args(terminal::is_shared().then_some("--shared"));
     command.envs(temporary.map(|directory| ("TMPDIR", directory)));
+    command.envs(elenchus_secrets::withheld_variables());
     terminal::clear_status();
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(failed)?;
     log::debug!("started process {} for {}", child.id(), folder.display());

@@ -8,6 +8,7 @@ mod fixtures;
 mod lifetime;
 mod output;
 mod runs;
+mod secrets;
 mod sweeps;
 
 use crate::common::live::{User, command, turn};

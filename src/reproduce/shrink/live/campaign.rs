@@ -3,7 +3,7 @@
 use super::candidate::Candidate;
 use super::reductions::Reduction;
 use super::{old_stores, original};
-use crate::files;
+use crate::files::{self, file};
 use crate::plan::{CampaignPlan, SETTINGS, TrialSpec};
 use crate::registry::Registry;
 use crate::settings::quantity::Span;
@@ -44,6 +44,8 @@ impl Template {
         (plan, directory): (&TrialSpec, &Path),
         out: &Path,
     ) -> Result<Template, String> {
+        plan.require_secrets()
+            .map_err(|missing| format!("{}: {missing}", directory.join(file::PLAN).display()))?;
         let resolved = resolved_keys(plan, out)?;
         let with =
             |keys| Template { plan: plan.clone(), keys, differences: Vec::new(), reductions: Vec::new() };
@@ -82,7 +84,7 @@ impl Template {
     }
 
     fn planned(&self, registry: &Registry, dropped: &[String]) -> Result<Value, String> {
-        let campaign = Campaign::parse(&self.text(&Candidate::new(1_000, []).without(dropped)))
+        let campaign = Campaign::parse(&self.written(&Candidate::new(1_000, []).without(dropped), |_| {}))
             .map_err(|e| e.to_string());
         let plan =
             campaign.and_then(|it| CampaignPlan::of(registry, &it, 0, None).map_err(|e| e.to_string()));
@@ -90,8 +92,13 @@ impl Template {
             .map_err(|why| format!("the trial cannot run again here: {why}"))
     }
 
-    /// The campaign file of a candidate.
+    /// The campaign file of a candidate, without the secrets of the command line.
     pub(super) fn text(&self, candidate: &Candidate) -> String {
+        self.written(candidate, elenchus_secrets::withhold)
+    }
+
+    /// The same, with this `change` to the value of each key.
+    fn written(&self, candidate: &Candidate, change: fn(&mut Value)) -> String {
         let span = |ms| Span(Duration::from_millis(ms));
         // The planner refuses the definition of a command that is not used.
         let mut nemesis = json!({ "faults": "none" });
@@ -106,11 +113,10 @@ impl Template {
         let mut reduced = self.keys.clone();
         let dropped = self.reductions.iter().filter(|reduction| candidate.dropped.contains(&reduction.name));
         dropped.for_each(|reduction| reduction.apply(&mut reduced));
-        let (tables, keys): (Vec<_>, Vec<_>) = reduced
-            .iter()
-            .chain(&own)
-            .map(|(key, value)| (key, value))
-            .partition(|(_, value)| value.is_object());
+        reduced.extend(own);
+        reduced.iter_mut().for_each(|(_, value)| change(value));
+        let (tables, keys): (Vec<_>, Vec<_>) =
+            reduced.iter().map(|(key, value)| (key, value)).partition(|(_, value)| value.is_object());
         let mut text = toml_text::table("", keys);
         let mut faults: Vec<_> = candidate.faults.iter().collect();
         faults.sort_by_key(|timed| timed.at_ms);
@@ -140,6 +146,7 @@ fn edited_settings(
     let text = files::read_limited(&directory.join(SETTINGS), SETTINGS_BYTES_MAX).ok()?;
     let mut keys: Map<String, Value> = toml::from_slice(&text).ok()?;
     keys.retain(|key, _| !REMOVED.split(' ').any(|it| it == key));
+    keys.values_mut().for_each(elenchus_secrets::restore);
     keys.extend(resolved.clone());
     keys.extend(audit_keys(plan));
     // Scenarios change these defaults.
