@@ -17,6 +17,8 @@ import (
 type Model struct {
 	// Init returns the initial state of each key.
 	Init func() any
+	// InitAll replaces Init if a key can begin in several states.
+	InitAll func() []any
 	// Step reports whether the output is possible in the state, and returns the next state. It must not
 	// change its arguments. For an indeterminate operation, it returns the state after the effect.
 	Step func(state, input, output any) (bool, any)
@@ -24,7 +26,7 @@ type Model struct {
 	StepAll func(state, input, output any) []any
 
 	// Decode is called once for each operation. By default, the input is the [Operation], and the
-	// output is its Result.
+	// output is its Result. For Decode, the Result of an indeterminate operation is its Partial.
 	Decode func(operation Operation) (input, output any, err error)
 	// Key names independent objects with a string or a number, in place of the history's keys. It is
 	// optional, and replaces Porcupine's Partition.
@@ -61,8 +63,8 @@ const modelGCPercent = 400
 
 // ServeModel serves a model and exits. It returns at once if Elenchus wants another part of the program.
 func ServeModel(model Model) {
-	if model.Init == nil || (model.Step == nil) == (model.StepAll == nil) {
-		log.Fatal("a model needs Init, and either Step or StepAll")
+	if (model.Init == nil) == (model.InitAll == nil) || (model.Step == nil) == (model.StepAll == nil) {
+		log.Fatal("a model needs either Init or InitAll, and either Step or StepAll")
 	}
 	greeting := object{"serves": "model", "keys": model.Key != nil}
 	if !isWanted(greeting) {
@@ -96,8 +98,15 @@ type definedOperation struct {
 func newModelServer(model Model) *modelServer {
 	s := &modelServer{model: model}
 	s.part.answer = s.answer
-	s.states = stateTable{init: model.Init, step: s.successors, equal: model.Equal}
+	s.states = stateTable{init: s.initialStates, step: s.successors, equal: model.Equal}
 	return s
+}
+
+func (s *modelServer) initialStates() []any {
+	if s.model.InitAll == nil {
+		return []any{s.model.Init()}
+	}
+	return s.model.InitAll()
 }
 
 func (s *modelServer) answer(request string, response []byte) []byte {
@@ -107,6 +116,9 @@ func (s *modelServer) answer(request string, response []byte) []byte {
 	}
 	if op == "reset" || s.states.isEmpty() {
 		s.states.reset()
+	}
+	if op == "reset" && s.model.InitAll != nil {
+		return appendNumbers(response, s.states.initial)
 	}
 	switch op {
 	case "reset", "define":
@@ -164,6 +176,8 @@ func readOperation(p *parser) (operation Operation) {
 			operation.Type = p.string()
 		case "result":
 			operation.Result, operation.resultText = p.valueAndText()
+		case "partial":
+			operation.Partial, operation.partialText = p.valueAndText()
 		default:
 			p.value()
 		}
@@ -181,8 +195,13 @@ func (s *modelServer) decoded(number int) *definedOperation {
 		operation.input = operation.Operation
 		operation.output = operation.Result
 	} else {
+		// As in Porcupine, the output is whatever was recorded.
+		recorded := operation.Operation
+		if recorded.Unknown() {
+			recorded.Result = recorded.Partial
+		}
 		var err error
-		if operation.input, operation.output, err = s.model.Decode(operation.Operation); err != nil {
+		if operation.input, operation.output, err = s.model.Decode(recorded); err != nil {
 			stopf("Decode failed: %v", err)
 		}
 	}

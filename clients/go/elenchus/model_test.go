@@ -88,6 +88,18 @@ func TestSeveralStatesCanFollow(t *testing.T) {
 	expect(t, p, steps("0,0,0", "0,1,2"), `{"ok":[[0,1,2],null,[1]]}`)
 }
 
+func TestEqualInitialStatesGetOneNumber(t *testing.T) {
+	p := &newModelServer(Model{
+		InitAll: func() []any { return []any{3, 5, 3} },
+		Step:    func(state, _, _ any) (bool, any) { return true, state.(int) + 2 },
+	}).part
+	for range 2 {
+		expect(t, p, `{"op":"reset"}`, `{"ok":[0,1]}`)
+		expect(t, p, `{"op":"define","operations":[{"f":"add","type":"info"}]}`, `{"ok":null}`)
+		expect(t, p, steps("0,1", "0,0"), `{"ok":[1,2]}`)
+	}
+}
+
 func TestAChangedStateIsAnError(t *testing.T) {
 	p := started(t, NewModel(map[int]bool{}, func(set map[int]bool, op Operation) (bool, map[int]bool) {
 		if op.F == "add" {

@@ -20,12 +20,15 @@ type Operation struct {
 	Type string
 	// Result is the reply. For a refusal, it is the value that was found, or true.
 	Result any
+	// Partial is what was recorded for an indeterminate operation, such as the Output of a Porcupine
+	// operation that never returned, or nil. Only a model gets it.
+	Partial any
 	// Index is the position among the operations of the key in a generator, and in the history in a
 	// check. A model does not get it.
 	Index int
 
-	// The text of Value and Result, if it is at hand, saves Unmarshal half of its work.
-	valueText, resultText string
+	// The text of Value, Result and Partial, if it is at hand, saves Unmarshal half of its work.
+	valueText, resultText, partialText string
 }
 
 // OK reports whether the operation has succeeded, and so has a result.
@@ -53,11 +56,16 @@ func (o Operation) Allows(result any) bool {
 }
 
 // Unmarshal stores the argument and the result in your own types, as [json.Unmarshal] does. Either
-// pointer may be nil. The result is left unchanged unless the operation has succeeded. In a field
-// of type any, an integer becomes an int and not a float64.
+// pointer may be nil. In a field of type any, an integer becomes an int and not a float64.
+//
+// For an indeterminate operation, it stores Partial as the result, but keeps the fields that you
+// have set, such as a flag that says so. For a refused one, it leaves the result unchanged.
 func (o Operation) Unmarshal(value, result any) error {
 	if err := unmarshal(o.valueText, o.Value, value); err != nil {
 		return fmt.Errorf("cannot decode the argument: %w", err)
+	}
+	if o.Unknown() && o.Partial != nil && result != nil {
+		o.unmarshalPartial(reflect.ValueOf(result).Elem())
 	}
 	if !o.OK() {
 		return nil
@@ -66,6 +74,26 @@ func (o Operation) Unmarshal(value, result any) error {
 		return fmt.Errorf("cannot decode the result: %w", err)
 	}
 	return nil
+}
+
+func (o Operation) unmarshalPartial(result reflect.Value) {
+	partial := reflect.New(result.Type())
+	// What was recorded may be only the text of an error.
+	if unmarshal(o.partialText, o.Partial, partial.Interface()) == nil {
+		fillUnset(result, partial.Elem())
+	}
+}
+
+// fillUnset copies the source to the target, except for the parts of the target that are not zero.
+func fillUnset(target, source reflect.Value) {
+	switch {
+	case target.IsZero() && target.CanSet():
+		target.Set(source)
+	case target.Kind() == reflect.Struct:
+		for i := range target.NumField() {
+			fillUnset(target.Field(i), source.Field(i))
+		}
+	}
 }
 
 func unmarshal(text string, value, target any) error {

@@ -12,6 +12,20 @@ func TestAllowsComparesNumbersByValue(t *testing.T) {
 	}
 }
 
+func TestUnmarshalFillsInAPartialResult(t *testing.T) {
+	type output struct {
+		Read    int
+		Unknown bool
+	}
+	for partial, read := range map[string]int{`{"Read":4,"Unknown":false}`: 4, `"timeout"`: 0} {
+		got := output{Unknown: true}
+		err := Operation{Type: "info", Partial: parseJSON(partial)}.Unmarshal(nil, &got)
+		if err != nil || got != (output{read, true}) {
+			t.Errorf("%s: got %+v, %v", partial, got, err)
+		}
+	}
+}
+
 func TestUnmarshalKeepsIntegersInUntypedFields(t *testing.T) {
 	type input struct {
 		Value any

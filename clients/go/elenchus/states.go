@@ -10,10 +10,12 @@ const (
 
 // stateTable numbers the states of a model by their contents, and guards them against changes.
 type stateTable struct {
-	init  func() any
+	init  func() []any
 	step  func(state any, operation int) []any
 	equal func(a, b any) bool
 
+	// initial has the numbers of the initial states, which come first.
+	initial []int
 	states  []numberedState
 	numbers map[string]int
 	// peers has the states that each set of operations has led to. It is used only with equal.
@@ -37,23 +39,34 @@ type numberedState struct {
 
 func (t *stateTable) isEmpty() bool { return len(t.states) == 0 }
 
-// reset forgets all states but the initial one.
+// reset forgets all states but the initial ones.
 func (t *stateTable) reset() {
 	if t.isEmpty() {
-		initial := t.init()
-		t.encoder.encode(initial)
-		t.states = append(t.states, t.encoded(initial))
-		t.numbers = map[string]int{}
-		t.peers = map[uint64][]int{}
+		t.addInitial()
 	}
-	clear(t.states[1:])
-	t.states = t.states[:1]
+	clear(t.states[len(t.initial):])
+	t.states = t.states[:len(t.initial)]
 	clear(t.numbers)
 	clear(t.peers)
-	t.numbers[t.states[0].contents] = 0
 	t.verified = noState
-	if !t.isIntact(0) {
-		t.restore(0)
+	for _, number := range t.initial {
+		t.numbers[t.states[number].contents] = number
+		if !t.isIntact(number) {
+			t.restore(number)
+		}
+	}
+}
+
+func (t *stateTable) addInitial() {
+	t.numbers = map[string]int{}
+	t.peers = map[uint64][]int{}
+	for _, value := range t.init() {
+		if _, isKnown := t.numbers[string(t.encoder.encode(value))]; !isKnown {
+			t.initial = append(t.initial, t.add(t.encoded(value)))
+		}
+	}
+	if t.isEmpty() {
+		stopf("InitAll has returned no state")
 	}
 }
 
@@ -82,9 +95,9 @@ func (t *stateTable) intact(number int) any {
 func (t *stateTable) restore(number int) {
 	state := &t.states[number]
 	var candidates []any
-	if number == 0 {
+	if number < len(t.initial) {
 		t.verified = noState
-		candidates = []any{t.init()}
+		candidates = t.init()
 	} else {
 		candidates = t.guardedStep(state.parent, state.operation)
 	}

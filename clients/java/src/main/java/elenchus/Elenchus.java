@@ -285,10 +285,26 @@ public final class Elenchus {
   public static <S> void serveNondeterministicModel(S initial, NondeterministicModel<S> model, KeyFunction key) {
     Objects.requireNonNull(
         initial, "the initial state must not be null, which stands for an impossible result; use Optional.empty()");
+    serveModelWithInitialStates(List.of(initial), model, key);
+  }
+
+  /** Serves a model in which each key begins in any of these states. {@code key} may be null. */
+  public static <S> void serveModelWithInitialStates(List<S> initial, NondeterministicModel<S> model, KeyFunction key) {
+    if (initial.isEmpty()) {
+      throw new IllegalArgumentException("a model needs an initial state");
+    }
     Map<String, Object> greeting = Map.of("serves", "model", "keys", key != null);
     if (Part.isWanted(greeting)) {
-      new ModelPart<>(initial, model, key).run(greeting);
+      new ModelPart<>(List.copyOf(initial), model, key).run(greeting);
     }
+  }
+
+  /**
+   * Within a step, returns what was recorded for an operation whose result is {@link #UNKNOWN}, or else null. For
+   * example, a transaction whose commit timed out may have recorded its reads.
+   */
+  public static Object partialResult() {
+    return ModelPart.partial;
   }
 
   /** Serves a generator. After healing, each of {@code finalCalls} is sent to every node for every key. */

@@ -10,7 +10,7 @@ import java.util.regex.Pattern;
 
 /** Numbers a model's states and operations, and applies its step function to them. */
 final class ModelPart<S> extends Part {
-  private record Defined(String f, Object argument, Object result) {}
+  private record Defined(String f, Object argument, Object result, Object partial) {}
 
   /** A state, and its contents at the time when it got its number. */
   private record Numbered<S>(S state, Object contents, int number) {
@@ -22,14 +22,17 @@ final class ModelPart<S> extends Part {
   /** What {@link Object#toString} prints, as in {@code Seat@1b6d3586}. */
   private static final Pattern IDENTITY = Pattern.compile("[\\w;]@[0-9a-f]{4,8}\\b");
 
-  private final S initial;
+  /** The partial result of the operation in the current step. */
+  static volatile Object partial;
+
+  private final List<S> initial;
   private final Elenchus.NondeterministicModel<S> model;
   private final Elenchus.KeyFunction keyFunction;
   private final List<Defined> operations = new ArrayList<>();
   private final List<Numbered<S>> states = new ArrayList<>();
   private Map<Object, Numbered<S>> byContents = new HashMap<>();
 
-  ModelPart(S initial, Elenchus.NondeterministicModel<S> model, Elenchus.KeyFunction keyFunction) {
+  ModelPart(List<S> initial, Elenchus.NondeterministicModel<S> model, Elenchus.KeyFunction keyFunction) {
     this.initial = initial;
     this.model = model;
     this.keyFunction = keyFunction;
@@ -39,7 +42,7 @@ final class ModelPart<S> extends Part {
   Object answer(String op, Map<?, ?> request) throws Exception {
     // This is not in the constructor, so that an unsupported initial state is reported like any other.
     if (states.isEmpty()) {
-      number(initial);
+      initial.forEach(this::number);
     }
     return switch (op) {
       case "reset" -> reset();
@@ -51,16 +54,15 @@ final class ModelPart<S> extends Part {
     };
   }
 
-  private Void reset() {
-    if (states.get(0).hasChanged()) {
+  private List<Integer> reset() {
+    if (states.stream().limit(initial.size()).anyMatch(Numbered::hasChanged)) {
       throw new Stop("`step` has changed the initial state; return a changed copy instead");
     }
     operations.clear();
     states.clear();
     // `clear` would take as long as the largest key so far, for every key.
     byContents = new HashMap<>();
-    number(initial);
-    return null;
+    return initial.stream().map(this::number).toList();
   }
 
   private Void define(List<?> definitions) {
@@ -70,7 +72,8 @@ final class ModelPart<S> extends Part {
       if ("refused".equals(fields.get("type"))) {
         result = new Elenchus.Refused(result);
       }
-      operations.add(new Defined((String) fields.get("f"), Json.unmodifiable(fields.get("value")), result));
+      Object argument = Json.unmodifiable(fields.get("value"));
+      operations.add(new Defined((String) fields.get("f"), argument, result, Json.unmodifiable(fields.get("partial"))));
     }
     return null;
   }
@@ -85,6 +88,7 @@ final class ModelPart<S> extends Part {
   }
 
   private Object step(Numbered<S> before, Defined operation) throws Exception {
+    partial = operation.partial;
     Collection<? extends S> after = model.step(before.state, operation.f, operation.argument, operation.result);
     if (before.hasChanged()) {
       throw new Stop("`step` has changed its state; return a changed copy instead");
