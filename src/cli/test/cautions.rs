@@ -1,7 +1,7 @@
 //! Warns of settings that will make a verdict misleading, before any time is spent on the trial.
 
 use crate::check::checks::sql_sessions::foreseen_warning;
-use crate::check::{signature, symptom};
+use crate::check::signature;
 use crate::plan::TrialSpec;
 use crate::terminal;
 use elenchus_checkers::linearizability;
@@ -49,11 +49,14 @@ fn has_unchecked_upgrade(trial: &TrialSpec) -> bool {
 /// A warning for each entry of `accept` that has no fingerprint.
 fn broad_acceptances(trial: &TrialSpec) -> Vec<String> {
     let warning = |accepted: &String| {
-        let has_own_model =
-            trial.model_program().is_some() && symptom::checker(accepted) == linearizability::NAME;
-        let hidden =
-            if has_own_model { "every violation of your model" } else { "every anomaly of that class" };
-        format!("accepting `{accepted}` lets {hidden} pass, even that of a new bug")
+        if trial.model_program().is_some() && signature::is_named(accepted, "nonlinearizable") {
+            return format!(
+                "accepting `{accepted}` has no effect: each violation of your model has a signature that names its \
+                 operation, such as `{}/stale-get-result`",
+                linearizability::NAME
+            );
+        }
+        format!("accepting `{accepted}` lets every anomaly of that class pass, even that of a new bug")
     };
     trial.accept.iter().filter(|accepted| !signature::has_fingerprint(accepted)).map(warning).collect()
 }

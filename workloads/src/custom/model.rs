@@ -151,7 +151,7 @@ impl CustomSpec {
             Some((mapping.function(operation.f.name()).into(), !operation.write?))
         };
         let model = ProgramModel::new(program, Subject::Trial, self.all().filter_map(declared).collect());
-        Box::new(Lenient { checker: Ok(Box::new(model)), mapping })
+        Box::new(Lenient { checker: Ok(Box::new(model.with_mapping(&mapping))), mapping })
     }
 
     pub(super) fn mapping(&self) -> Result<Mapping, ModelError> {
@@ -199,7 +199,10 @@ impl CustomSpec {
             }
             _ => {}
         }
-        if let Some((f, meaning)) = mapping.results().first() {
+        let is_program = matches!(self.model, Some(Model::Program(_)));
+        let is_unfit =
+            |(_, meaning): &&(String, ResultMeaning)| !is_program || *meaning != ResultMeaning::Ignored;
+        if let Some((f, meaning)) = mapping.results().iter().find(is_unfit) {
             return Err(ModelError::Map(format!("`{}`: this check has no such results", meaning.rule(f))));
         }
         let entry = match &self.model {

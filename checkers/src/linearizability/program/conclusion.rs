@@ -1,14 +1,15 @@
 //! The verdict on the keys that a model program has decided, with the sentences and figures of any other model.
 
 use super::calls::Recorded;
-use super::counterexample;
-use super::group::Key;
+use super::group::{Key, Rest};
+use super::made_up::{Functions, Reactions};
 use crate::linearizability::verdict::{JudgedHistory, overall_verdict};
 use crate::linearizability::{Answer, Evidence, Finding, NAME, Subject};
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::figure;
+use elenchus_core::mapping::ResultMeaning;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::BTreeMap;
@@ -17,8 +18,8 @@ use std::time::Duration;
 /// What is known about the model.
 pub(super) struct Model<'m> {
     pub name: &'m str,
-    pub rejects_anything: bool,
-    pub is_read: &'m dyn Fn(&str) -> bool,
+    pub reactions: Reactions,
+    pub functions: &'m Functions<'m>,
 }
 
 pub(super) fn verdict(keys: &[Key<'_>], model: &Model<'_>, subject: Subject, budget: &Budget) -> Verdict {
@@ -26,20 +27,70 @@ pub(super) fn verdict(keys: &[Key<'_>], model: &Model<'_>, subject: Subject, bud
     let findings = Vec::from_iter((0..keys.len()).filter_map(|key| judged.finding(key)));
     let counts = (judged.operations.len(), keys.len(), coverage(keys, model));
     let verdict = overall_verdict(&judged, counts, &findings, subject, budget);
+    let unchecked = unchecked_functions(model).or_else(|| nothing_checked(&judged, model, subject));
+    match (verdict.validity, unchecked) {
+        (Validity::Invalid, _) => with_all_violations(verdict, keys, model, budget),
+        (Validity::Valid, Some(why)) => {
+            Verdict { figures: verdict.figures, ..Verdict::new(NAME, Validity::Unknown, why) }
+        }
+        _ => verdict,
+    }
+}
 
+fn unchecked_functions(model: &Model<'_>) -> Option<String> {
+    let unchecked = model.reactions.unchecked(model.functions);
+    let (first, example) = unchecked.first()?;
+    let names = Vec::from_iter(unchecked.iter().map(|(name, _)| format!("`{name}`")));
+    Some(format!(
+        "the model {} does not check {}: it accepts every result, even the made-up `{example}`; make it reject \
+         impossible results, or if they say nothing about the state, map `{}`",
+        model.name,
+        names.join(", "),
+        ResultMeaning::Ignored.rule(first),
+    ))
+}
+
+fn nothing_checked(judged: &Judged<'_>, model: &Model<'_>, subject: Subject) -> Option<String> {
     // A file that has only updates with nothing to check is linearizable by any model.
     let has_results = subject == Subject::Trial || judged.operations.iter().any(|it| has_own_result(it));
-    if verdict.validity == Validity::Valid && !model.rejects_anything && has_results {
-        let why = format!(
+    (has_results && !model.reactions.rejects_anything).then(|| {
+        format!(
             "the model {} accepts every result, even a made-up one, so nothing was checked; make it reject impossible \
              results",
             model.name
-        );
-        return Verdict { figures: verdict.figures, ..Verdict::new(NAME, Validity::Unknown, why) };
+        )
+    })
+}
+
+/// Adds the classes that were found after the first violations of their keys, what may hide further ones, and the states.
+fn with_all_violations(
+    mut verdict: Verdict,
+    keys: &[Key<'_>],
+    model: &Model<'_>,
+    budget: &Budget,
+) -> Verdict {
+    let counterexamples = || keys.iter().flat_map(|key| &key.counterexamples);
+    let mut gaps = figure::NOT_SEARCHED.of(&verdict).unwrap_or_default();
+    gaps.extend(unchecked_functions(model));
+    if budget.needs_every_class() {
+        for found in counterexamples() {
+            if verdict.anomalies.iter().all(|shown| shown.class != found.anomaly.class) {
+                // A report has room for only the first few.
+                verdict.anomalies.insert(1, found.anomaly.clone());
+            }
+        }
+        gaps.extend(keys.iter().filter(|key| key.is_refuted()).find_map(|key| match &key.rest {
+            Rest::Checked => None,
+            Rest::Unchecked(why) => {
+                Some(format!("some operations after a violation were not checked: {why}"))
+            }
+        }));
     }
-    let is_shown = |anomaly: &Anomaly| verdict.anomalies.contains(anomaly);
+    if !gaps.is_empty() {
+        verdict = verdict.with(figure::NOT_SEARCHED, gaps);
+    }
     let shown =
-        keys.iter().filter_map(|key| key.counterexample.as_ref()).filter(|found| is_shown(&found.anomaly));
+        counterexamples().filter(|it| !it.states.is_empty() && verdict.anomalies.contains(&it.anomaly));
     let guilty = |anomaly: &Anomaly| anomaly.operations.iter().find(|it| it.guilty).map_or(0, |it| it.call);
     let states = BTreeMap::from_iter(shown.map(|found| (guilty(&found.anomaly), found.states.clone())));
     if states.is_empty() { verdict } else { verdict.with(figure::MODEL_STATES, states) }
@@ -56,7 +107,7 @@ fn coverage(keys: &[Key<'_>], model: &Model<'_>) -> Coverage {
         let last_success = key.operations.iter().rfind(|operation| operation.outcome.is_ok());
         for operation in &key.operations {
             coverage.count(&operation.outcome);
-            if operation.outcome.is_ok() && !(model.is_read)(&operation.op.f) {
+            if operation.outcome.is_ok() && !(model.functions.is_read)(&operation.op.f) {
                 coverage.mutation(last_success.is_some_and(|last| operation.precedes(last)));
             }
         }
@@ -112,20 +163,16 @@ impl JudgedHistory for Judged<'_> {
     }
 
     fn evidence(&self, finding: &Finding<usize>, failed: usize, _budget: (&Budget, Duration)) -> Evidence {
-        let order = self.keys[finding.key].counterexample.iter().flat_map(|found| &found.order);
+        let order = self.keys[finding.key].counterexamples.iter().take(1).flat_map(|found| &found.order);
         let partial = order.map(|at| self.firsts[finding.key] + at).collect();
         Evidence { witness: vec![failed], minimal: false, guilty: failed, partial }
     }
 
-    fn anomaly_without_evidence(&self, key: usize, failed: usize) -> Anomaly {
-        let failed = self.operations[failed];
-        counterexample::plain(self.keys[key].name.as_deref(), failed, failed.op.text(&failed.outcome))
+    fn anomaly_without_evidence(&self, key: usize, _failed: usize) -> Anomaly {
+        self.keys[key].counterexamples.first().expect("a refuted key has a counterexample").anomaly.clone()
     }
 
     fn describe_anomaly(&self, finding: &Finding<usize>, found: Evidence, _budget: &Budget) -> Anomaly {
-        match &self.keys[finding.key].counterexample {
-            Some(counterexample) => counterexample.anomaly.clone(),
-            None => self.anomaly_without_evidence(finding.key, found.guilty),
-        }
+        self.anomaly_without_evidence(finding.key, found.guilty)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::search::{Progress, Search, Strategy};
 use super::session::Session;
-use super::timeline::Timeline;
+use super::timeline::{Task, Timeline};
 
 /// How many branches a search may try before the model is asked again.
 const TURN: u64 = 2_048;
@@ -25,15 +25,15 @@ pub(super) struct Contest {
 }
 
 impl Contest {
-    pub fn new(timeline: Timeline) -> Contest {
-        let searches = vec![Search::new(Strategy::Sparing, &timeline)];
+    pub fn new(timeline: Timeline, initial: &[u32]) -> Contest {
+        let searches = vec![Search::new(Strategy::Sparing, &timeline, initial)];
         Contest { timeline, searches, has_rivals: false, last: 0, next_count: TURN }
     }
 
     /// Gives a turn to the search that has worked least. After `Refuted`, [`Contest::refutation`] has the evidence.
     pub fn advance(&mut self, session: &mut Session<'_>) -> Progress {
         if !self.has_rivals && self.searches[0].wasted() > ALONE_MAX {
-            self.add_rivals();
+            self.add_rivals(&session.initial);
         }
         self.drop_endless_search();
         if session.refuses_speculation {
@@ -53,11 +53,11 @@ impl Contest {
         }
     }
 
-    fn add_rivals(&mut self) {
+    fn add_rivals(&mut self, initial: &[u32]) {
         self.has_rivals = true;
-        self.searches.push(Search::new(Strategy::Eager, &self.timeline));
+        self.searches.push(Search::new(Strategy::Eager, &self.timeline, initial));
         if self.timeline.indeterminate.len() >= REPEATING_MIN {
-            self.searches.push(Search::new(Strategy::Repeating, &self.timeline));
+            self.searches.push(Search::new(Strategy::Repeating, &self.timeline, initial));
         }
     }
 
@@ -77,6 +77,16 @@ impl Contest {
         let refuting = &self.searches[self.last];
         let has_reached = |search: &&Search| search.farthest_return() == refuting.farthest_return();
         self.searches.iter().find(has_reached).unwrap_or(refuting)
+    }
+
+    /// The task that no order of a refuted key explains.
+    pub fn failed_task(&self) -> &Task {
+        self.timeline.task(self.timeline.returns[self.refutation().farthest_return()].task)
+    }
+
+    /// See [`Search::linearization`].
+    pub fn linearization(&self) -> Vec<(usize, u32)> {
+        self.searches[self.last].linearization()
     }
 
     /// The first return that the sparing search has not passed. Everything before it is linearizable.

@@ -5,9 +5,9 @@
 //! counterexample therefore follows the longest valid order. It names the update after which the failed operation's result
 //! is no longer possible, and the operation that forces this update to come first.
 
-use super::calls::{Recorded, has_failed};
+use super::calls::{Recorded, contains, has_failed};
 use super::contest::Contest;
-use super::session::{INITIAL, Session, Stop};
+use super::session::{Session, Stop};
 use super::timeline::{Task, Timeline};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits;
@@ -19,8 +19,7 @@ use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit};
 use std::collections::BTreeSet;
 
-const CLASS: &str = "nonlinearizable";
-/// In how many of the last states the failed operation is tried.
+/// The most steps that are tried at once.
 const TRIED_MAX: usize = 2_000;
 /// The most updates that are shown before a result that was never possible.
 const UPDATES_MAX: usize = 3;
@@ -51,26 +50,41 @@ struct Order<'k> {
     failed: &'k Task,
 }
 
+/// The class of a violation, such as `stale-get-balance-result`. Campaigns accept it by this name.
+fn class(failed: &Recorded, was_possible: bool) -> String {
+    let name = failed.op.name().to_lowercase();
+    let words = Vec::from_iter(name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()));
+    format!("{}-{}-result", if was_possible { "stale" } else { "impossible" }, words.join("-"))
+}
+
 /// The anomaly that names only the operation which no order explains.
-pub(super) fn plain(key: Option<&str>, failed: &Recorded, text: String) -> Anomaly {
+fn plain(class: String, key: Option<&str>, failed: &Recorded, text: String) -> Anomaly {
     let of_key = key.map(|key| format!(" of key {key}")).unwrap_or_default();
     let sentence = format!(
         "{}: no order of the operations explains `{text}`{of_key} by process {}",
-        anomaly_name(CLASS),
+        anomaly_name(&class),
         failed.process
     );
     let operations = vec![Exhibit { guilty: true, ..Exhibit::of(failed, text) }];
-    Anomaly { class: CLASS.into(), key: key.map(str::to_owned), sentence, operations, context: Vec::new() }
+    Anomaly { class, key: key.map(str::to_owned), sentence, operations, context: Vec::new() }
 }
 
+/// `needs_evidence` says whether a violation of some class needs more than its failed operation.
 pub(super) fn find(
     key: Option<&str>,
     operations: &[&Recorded],
     contest: &Contest,
     session: &mut Session<'_>,
+    needs_evidence: impl FnOnce(&str) -> bool,
 ) -> Result<Counterexample, Stop> {
     let order = Order::of(operations, contest);
     let decisive = order.decisive_update(session)?;
+    let failed = operations[order.failed.at as usize];
+    let class = class(failed, decisive.is_some());
+    if !needs_evidence(&class) {
+        let anomaly = plain(class, key, failed, failed.op.text(&failed.outcome));
+        return Ok(Counterexample { anomaly, states: Vec::new(), order: Vec::new() });
+    }
     let mut shown = match decisive {
         Some(update) => order.around(update, session)?,
         None => order.since_last_success(),
@@ -99,11 +113,10 @@ pub(super) fn find(
         ..Exhibit::of(operations[*at as usize], text(*at))
     };
 
-    let mut anomaly = plain(key, operations[order.failed.at as usize], text(order.failed.at));
+    let mut anomaly = plain(class, key, failed, text(order.failed.at));
     let when = match decisive {
         Some(update) => format!("was last possible before `{}`", text(order.updates[update].at)),
-        None if last < TRIED_MAX => "was never possible".to_owned(),
-        None => format!("was not possible during the last {TRIED_MAX} updates"),
+        None => "was never possible".to_owned(),
     };
     let state = one_line(texts.states.last().map_or("", String::as_str), STATE_IN_SENTENCE_MAX);
     anomaly.sentence +=
@@ -126,24 +139,27 @@ pub(super) fn find(
 impl<'k> Order<'k> {
     fn of(operations: &'k [&'k Recorded], contest: &'k Contest) -> Order<'k> {
         let timeline = &contest.timeline;
-        let search = contest.refutation();
-        let changes = search.longest_order();
+        let (updates, states) = contest.refutation().longest_order();
         Order {
             operations,
             timeline,
-            updates: changes.iter().map(|(task, _)| timeline.task(*task)).collect(),
-            states: [INITIAL].into_iter().chain(changes.iter().map(|(_, state)| *state)).collect(),
-            failed: timeline.task(timeline.returns[search.farthest_return()].task),
+            updates: updates.iter().map(|task| timeline.task(*task)).collect(),
+            states,
+            failed: contest.failed_task(),
         }
     }
 
     /// The update that ended the last state in which the failed operation was possible.
     fn decisive_update(&self, session: &mut Session<'_>) -> Result<Option<usize>, Stop> {
-        let first = self.updates.len().saturating_sub(TRIED_MAX);
-        let earlier = &self.states[first..self.updates.len()];
-        let steps = Vec::from_iter(earlier.iter().map(|state| (*state, self.failed.operation)));
-        let answers = session.probe(&steps)?.unwrap_or_default();
-        Ok(answers.iter().rposition(|next| !next.states().is_empty()).map(|at| first + at))
+        let earlier = &self.states[..self.updates.len()];
+        for (number, states) in earlier.chunks(TRIED_MAX).enumerate().rev() {
+            let steps = Vec::from_iter(states.iter().map(|state| (*state, self.failed.operation)));
+            let answers = session.probe(&steps)?.unwrap_or_default();
+            if let Some(at) = answers.iter().rposition(|next| !next.states().is_empty()) {
+                return Ok(Some(number * TRIED_MAX + at));
+            }
+        }
+        Ok(None)
     }
 
     /// The decisive update, the one before it if that had made the result possible, and an operation that shows the
@@ -206,18 +222,5 @@ impl<'k> Order<'k> {
         let nearest =
             exhibits::nearest_intervals(&intervals, (self.failed.call, self.failed.done), CONTEXT_MAX);
         nearest.into_iter().map(|at| others[at].at).collect()
-    }
-}
-
-fn contains(whole: &Value, part: &Value) -> bool {
-    match whole {
-        _ if whole == part => true,
-        Value::List(items) | Value::Vector(items) | Value::Set(items) => {
-            items.iter().any(|it| contains(it, part))
-        }
-        Value::Map(entries) => {
-            entries.iter().any(|(key, value)| contains(key, part) || contains(value, part))
-        }
-        _ => false,
     }
 }

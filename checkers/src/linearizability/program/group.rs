@@ -3,10 +3,10 @@
 use super::calls::Recorded;
 use super::contest::Contest;
 use super::counterexample::{self, Counterexample};
-use super::scrutiny;
 use super::search::Progress;
-use super::session::{Session, Stop};
-use super::timeline::{Slots, Task, Timeline, TooConcurrent};
+use super::session::{Session, Stop, Variant};
+use super::timeline::{Slots, Timeline, TooConcurrent};
+use super::{partial_results, scrutiny};
 use crate::linearizability::verdict::ANOMALIES_MAX;
 use crate::linearizability::{Answer, Spent};
 use elenchus_core::budget::Budget;
@@ -24,71 +24,139 @@ pub(super) struct Key<'h> {
     /// `None` if the history has only one.
     pub name: Option<String>,
     pub operations: Vec<&'h Recorded>,
-    /// Whether its indeterminate reads are searched too.
-    pub needs_reads: bool,
     /// `None` while it is undecided, and another pass may decide it.
     pub answer: Option<Answer>,
-    pub counterexample: Option<Counterexample>,
+    /// That of its first violation, and then one for each further class.
+    pub counterexamples: Vec<Counterexample>,
+    pub rest: Rest,
     pub work: u64,
+}
+
+/// What is known about the operations after the first violation of a key.
+pub(super) enum Rest {
+    Checked,
+    Unchecked(String),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    /// Leaves the hard keys undecided.
+    Quick,
+    Thorough,
+    /// Searches the refuted keys for violations of other classes, because some classes are accepted.
+    AfterViolations,
 }
 
 /// The limits of a group.
 pub(super) struct Effort<'e> {
     /// That of the searches. The tests of the model and the counterexamples come afterwards.
     pub budget: Budget,
-    /// Whether a hard key is left for a later pass.
-    pub is_quick: bool,
+    pub pass: Pass,
     pub is_read: &'e (dyn Fn(&str) -> bool + Sync),
 }
 
-/// Gives the keys their answers, which count only if there is no error. Returns whether the model rejects anything.
+impl Key<'_> {
+    pub fn is_refuted(&self) -> bool {
+        matches!(self.answer, Some(Answer::Refuted { .. }))
+    }
+
+    /// Ends its search without a violation. A refuted key keeps the one that it has.
+    fn finish(&mut self, answer: Answer) {
+        match answer {
+            _ if !self.is_refuted() => self.answer = Some(answer),
+            Answer::Unknown { why, .. } => self.rest = Rest::Unchecked(why),
+            _ => self.rest = Rest::Checked,
+        }
+    }
+}
+
+/// The timeline with which a key is searched next.
+type NextSearch = Result<Timeline, TooConcurrent>;
+
+/// Gives the keys their answers, which count only if there is no error.
 pub(super) fn decide<'s, 'h: 's>(
     keys: &mut [&mut Key<'h>],
     session: &mut Session<'s>,
     effort: &Effort<'_>,
-) -> Result<bool, Stop> {
-    let mut open = Vec::new();
-    for (at, key) in keys.iter_mut().enumerate() {
-        let is_left_out = |f: &str| !key.needs_reads && (effort.is_read)(f);
-        match Timeline::new(&key.operations, &is_left_out, session) {
-            Ok(timeline) => open.push((at, Contest::new(timeline))),
-            Err(TooConcurrent) => {
-                let why = format!("more than {} operations of one key are open at once", Slots::BITS);
-                key.answer = Some(Answer::Unknown { reached: 0, why });
+) -> Result<(), Stop> {
+    let timelines = keys.iter().map(|key| Timeline::new(&key.operations, effort.is_read, session));
+    let mut next = Vec::from_iter(timelines.enumerate());
+    let mut explained = 0;
+    while !next.is_empty() {
+        let open = contests(keys, std::mem::take(&mut next), &session.initial);
+        let mut refuted = search(keys, open, &mut next, session, effort)?;
+        // An earlier pass has tested the model with the same keys.
+        if effort.pass != Pass::AfterViolations {
+            scrutiny::refuse_inconsistency(session, !refuted.is_empty())?;
+        }
+        refuted.order_by_key(|(_, contest)| contest.failed_task().done);
+        for (at, contest) in refuted {
+            let needed = scrutiny::needed_operations(&contest, session)?;
+            if !needed.is_empty() {
+                next.push((at, contest.timeline.including(&needed)));
+                continue;
+            }
+            scrutiny::refuse_neglected_timeouts(&contest, effort.is_read, session)?;
+            let may_be_shown = explained < ANOMALIES_MAX || effort.budget.needs_every_class();
+            record_violation(
+                keys[at],
+                &contest,
+                may_be_shown && !effort.budget.evidence_max.is_zero(),
+                session,
+            )?;
+            explained += 1;
+            if effort.pass == Pass::AfterViolations {
+                // The operation may then have had any effect or none, so its wrong result causes no further violation.
+                let failed = contest.failed_task();
+                let indeterminate = session.vary(failed.operation, Variant::Indeterminate);
+                next.push((at, contest.timeline.without_result(failed, indeterminate)));
             }
         }
     }
-    let mut refuted = search(keys, open, session, effort)?;
-    scrutiny::refuse_inconsistency(session, !refuted.is_empty())?;
+    Ok(())
+}
 
-    refuted.order_by_key(|(_, contest)| failed_task(contest).done);
-    let mut explained = 0;
-    for (at, contest) in refuted {
-        let key = &mut keys[at];
-        if scrutiny::needs_left_out_reads(&contest, session)? {
-            key.needs_reads = true;
-            continue;
-        }
-        scrutiny::refuse_neglected_timeouts(&contest, session)?;
-        let failed = failed_task(&contest);
-        key.answer = Some(Answer::Refuted { failed: failed.at as usize, at: failed.done });
-        if explained < ANOMALIES_MAX && !effort.budget.evidence_max.is_zero() {
-            key.counterexample =
-                Some(counterexample::find(key.name.as_deref(), &key.operations, &contest, session)?);
-            explained += 1;
+fn contests(
+    keys: &mut [&mut Key<'_>],
+    timelines: Vec<(usize, NextSearch)>,
+    initial: &[u32],
+) -> Vec<(usize, Contest)> {
+    let mut contests = Vec::new();
+    for (at, timeline) in timelines {
+        match timeline {
+            Ok(timeline) => contests.push((at, Contest::new(timeline, initial))),
+            Err(TooConcurrent) => {
+                let why = format!("more than {} operations of one key are open at once", Slots::BITS);
+                keys[at].finish(Answer::Unknown { reached: 0, why });
+            }
         }
     }
-    scrutiny::rejects_anything(session)
+    contests
 }
 
-fn failed_task(contest: &Contest) -> &Task {
-    contest.timeline.task(contest.timeline.returns[contest.refutation().farthest_return()].task)
+fn record_violation(
+    key: &mut Key<'_>,
+    contest: &Contest,
+    needs_evidence: bool,
+    session: &mut Session<'_>,
+) -> Result<(), Stop> {
+    let is_new = |class: &str| key.counterexamples.iter().all(|known| known.anomaly.class != class);
+    let is_shown = |class: &str| needs_evidence && is_new(class);
+    let found = counterexample::find(key.name.as_deref(), &key.operations, contest, session, is_shown)?;
+    if is_new(&found.anomaly.class) {
+        key.counterexamples.push(found);
+    }
+    let failed = contest.failed_task();
+    key.answer.get_or_insert(Answer::Refuted { failed: failed.at as usize, at: failed.done });
+    Ok(())
 }
 
-/// Advances all contests in rounds, with one request after each. Returns the refuted ones.
+/// Advances all contests in rounds, with one request after each. Returns the refuted ones, and adds the keys that
+/// need another search to `next`.
 fn search(
     keys: &mut [&mut Key<'_>],
     mut open: Vec<(usize, Contest)>,
+    next: &mut Vec<(usize, NextSearch)>,
     session: &mut Session<'_>,
     effort: &Effort<'_>,
 ) -> Result<Vec<(usize, Contest)>, Stop> {
@@ -103,7 +171,7 @@ fn search(
         };
         if let Some(spent) = spent {
             // The first pass leaves them to one in which fewer keys share the memory.
-            if !effort.is_quick {
+            if effort.pass != Pass::Quick {
                 open.iter().for_each(|(at, contest)| give_up(keys[*at], contest, spent));
             }
             break;
@@ -115,18 +183,21 @@ fn search(
             key.work = contest.work();
             let quick_work = QUICK_WORK + QUICK_WORK_PER_OPERATION * key.operations.len() as u64;
             match progress {
-                Progress::Unfinished if effort.is_quick && key.work > quick_work => {
+                Progress::Unfinished if effort.pass == Pass::Quick && key.work > quick_work => {
                     _ = open.swap_remove(place)
                 }
                 Progress::Unfinished => place += 1,
                 Progress::Linearizable => {
-                    key.answer = Some(Answer::Linearizable);
+                    match &partial_results::unexplained(contest, session)?[..] {
+                        [] => key.finish(Answer::Linearizable),
+                        unexplained => next.push((*at, contest.timeline.observing(unexplained))),
+                    }
                     open.swap_remove(place);
                 }
                 Progress::Refuted => refuted.push(open.swap_remove(place)),
             }
         }
-        if !refuted.is_empty() && !effort.is_quick && !budget.needs_every_class() {
+        if !refuted.is_empty() && effort.pass != Pass::Quick && !budget.needs_every_class() {
             budget = budget.within(AFTER_VIOLATION);
         }
         session.ask_wanted()?;
@@ -144,5 +215,5 @@ fn give_up(key: &mut Key<'_>, contest: &Contest, spent: Spent) {
             spent.why()
         ),
     };
-    key.answer = Some(Answer::Unknown { reached, why });
+    key.finish(Answer::Unknown { reached, why });
 }

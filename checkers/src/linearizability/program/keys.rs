@@ -1,8 +1,9 @@
 //! Splits a history into its objects: by the model's key function, or else by the recorded keys.
 
 use super::calls::Recorded;
-use super::group::Key;
+use super::group::{Key, Rest};
 use super::session::{Session, Stop};
+use crate::linearizability::Spent;
 use elenchus_core::budget::Budget;
 use elenchus_core::plain::from_json;
 use elenchus_core::program::{Connection, TestProgram};
@@ -47,9 +48,9 @@ fn split<'h, 'n>(operations: &'h [Recorded], names: impl Iterator<Item = &'n Val
             keys.push(Key {
                 name: (!name.is_nil()).then(|| name.to_string()),
                 operations: Vec::new(),
-                needs_reads: false,
                 answer: None,
-                counterexample: None,
+                counterexamples: Vec::new(),
+                rest: Rest::Unchecked(Spent::Time.why().into()),
                 work: 0,
             });
             keys.len() - 1

@@ -1,21 +1,14 @@
 //! Tests of the model itself. A verdict is only as good as the model's answers, and a new model is often wrong.
 
 use super::contest::Contest;
+use super::partial_results;
 use super::search::Search;
-use super::session::{Next, Session, Step, Stop};
-use elenchus_core::outcome::{Cause, Outcome};
-use elenchus_core::value::Value;
-use rustc_hash::{FxHashMap, FxHashSet};
-use std::borrow::Cow;
-use std::sync::LazyLock;
-
-static INDETERMINATE: Outcome<Value> = Outcome::Info(Cause(Cow::Borrowed("made up")));
-static MADE_UP: LazyLock<Outcome<Value>> = LazyLock::new(|| Outcome::Ok(Value::str("a made-up result")));
+use super::session::{Next, Session, Step, Stop, Variant};
+use super::timeline::Task;
+use rustc_hash::FxHashSet;
 
 /// How many changes of state are repeated with an unknown result.
 const CHANGES_MAX: usize = 256;
-/// How many steps of each function are varied to find one that the model rejects.
-const SAMPLES_MAX: usize = 8;
 
 /// Asks steps again, in reverse order, which exposes a model that uses global variables, time or random numbers. A
 /// linearization relies only on the steps that were possible, and a refutation on all of them.
@@ -32,43 +25,59 @@ pub(super) fn refuse_inconsistency(session: &mut Session<'_>, has_refutation: bo
     }
 }
 
-/// Whether an indeterminate read that was left out could change a state that the refuted key has reached. If none can,
-/// they lead to no other state, and the refutation holds with them too.
-pub(super) fn needs_left_out_reads(contest: &Contest, session: &mut Session<'_>) -> Result<bool, Stop> {
-    let reads = FxHashSet::from_iter(contest.timeline.left_out.iter().map(|task| task.operation));
-    if reads.is_empty() {
-        return Ok(false);
+/// The operations that were left out, but could change a state that the refuted key has reached. If there are none, they
+/// lead to no other state, and the refutation holds with them too.
+pub(super) fn needed_operations(
+    contest: &Contest,
+    session: &mut Session<'_>,
+) -> Result<FxHashSet<u32>, Stop> {
+    let mut needed = FxHashSet::default();
+    let left_out = FxHashSet::from_iter(contest.timeline.left_out.iter().map(|task| task.operation));
+    if left_out.is_empty() {
+        return Ok(needed);
     }
     let states = FxHashSet::from_iter(contest.searches().iter().flat_map(Search::states));
-    for read in reads {
-        let steps = Vec::from_iter(states.iter().map(|state| (*state, read)));
+    for operation in left_out {
+        let steps = Vec::from_iter(states.iter().map(|state| (*state, operation)));
         let answers = session.probe(&steps)?.unwrap_or_default();
         let changes = |((state, _), next): (&Step, &Next)| next.states().iter().any(|after| after != state);
         if steps.iter().zip(&answers).any(changes) {
-            return Ok(true);
+            needed.insert(operation);
         }
     }
-    Ok(false)
+    Ok(needed)
 }
 
 /// An indeterminate operation may have had any result, so it must be able to do what one with a result does. A model
 /// that overlooks this would accuse a correct system after every timeout.
-pub(super) fn refuse_neglected_timeouts(contest: &Contest, session: &mut Session<'_>) -> Result<(), Stop> {
+pub(super) fn refuse_neglected_timeouts(
+    contest: &Contest,
+    is_read: &dyn Fn(&str) -> bool,
+    session: &mut Session<'_>,
+) -> Result<(), Stop> {
     let timeline = &contest.timeline;
     let search = contest.refutation();
-    let function = |task: u32| &*session.operation(timeline.task(task).operation).0.f;
     let called = &timeline.indeterminate[..timeline.returns[search.farthest_return()].indeterminate];
-    let functions = FxHashSet::from_iter(called.iter().map(|task| function(*task)));
-    let has_result = |task: u32| timeline.task(task).slot != 0;
-    let changes =
-        search.changes().rev().filter(|(_, task)| has_result(*task) && functions.contains(function(*task)));
+    let left_out = timeline.left_out.iter().filter(|task| !is_read(&session.operation(task.operation).0.f));
+    let indeterminate = Vec::from_iter(called.iter().map(|task| timeline.task(*task)).chain(left_out));
+    let states = Vec::from_iter(search.states().into_iter().take(CHANGES_MAX));
+    let mut functions = FxHashSet::default();
+    for task in indeterminate {
+        let f = &*session.operation(task.operation).0.f;
+        // A Porcupine model learns from the recorded output that the operation is indeterminate.
+        if !functions.contains(f) && !reads_partial_result(task, &states, session)? {
+            functions.insert(f);
+        }
+    }
+    let is_repeated =
+        |task: &Task| task.slot != 0 && functions.contains(&*session.operation(task.operation).0.f);
+    let changes = search.changes().rev().filter(|(_, task)| is_repeated(timeline.task(*task)));
     let changes = changes.take(CHANGES_MAX).map(|(state, task)| (state, timeline.task(task).operation));
     let changes: Vec<Step> = changes.collect();
 
     let mut without_results = Vec::new();
     for (state, operation) in &changes {
-        let (call, _) = session.operation(*operation);
-        without_results.push((*state, session.define(call, &INDETERMINATE)));
+        without_results.push((*state, session.vary(*operation, Variant::Indeterminate)));
     }
     let answers = session.ask(&without_results)?;
     let has_no_effect =
@@ -83,26 +92,12 @@ pub(super) fn refuse_neglected_timeouts(contest: &Contest, session: &mut Session
     }
 }
 
-/// Whether the model is known to reject anything: a recorded step, a made-up result, or an operation that is repeated.
-pub(super) fn rejects_anything(session: &mut Session<'_>) -> Result<bool, Stop> {
-    let mut samples: FxHashMap<&str, Vec<(Step, u32)>> = FxHashMap::default();
-    for (step, next) in session.answered() {
-        let (call, outcome) = session.operation(step.1);
-        if outcome.is_info() {
-            continue;
-        }
-        let Some(after) = next.states().first() else { return Ok(true) };
-        let of_function = samples.entry(&call.f).or_default();
-        if of_function.len() < SAMPLES_MAX {
-            of_function.push((step, *after));
-        }
+/// Whether the model answers differently in one of these states if it does not get the task's partial result.
+fn reads_partial_result(task: &Task, states: &[u32], session: &mut Session<'_>) -> Result<bool, Stop> {
+    if !partial_results::has_one(task, session) {
+        return Ok(false);
     }
-    let mut variations = Vec::new();
-    for ((before, operation), after) in samples.into_values().flatten() {
-        let (call, _) = session.operation(operation);
-        variations.push((after, operation));
-        variations.push((before, session.define(call, &MADE_UP)));
-    }
-    let answers = session.probe(&variations)?;
-    Ok(answers.is_none_or(|answers| answers.iter().any(|next| next.states().is_empty())))
+    let without = session.vary(task.operation, Variant::Indeterminate);
+    let steps = |operation: u32| Vec::from_iter(states.iter().map(|state| (*state, operation)));
+    Ok(session.probe(&steps(task.operation))? != session.probe(&steps(without))?)
 }

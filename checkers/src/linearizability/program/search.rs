@@ -7,7 +7,7 @@
 //! As in `step_function::backtracking`, an operation that fits a state without changing it is *explained*: it may pass
 //! its return, or still take effect in a later state. So reads do not branch.
 
-use super::session::{INITIAL, Session};
+use super::session::Session;
 use super::timeline::{Slots, Timeline};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::cmp::Reverse;
@@ -65,7 +65,9 @@ struct Node {
 /// An untried way to go on from a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Choice {
-    Begin,
+    Begin {
+        state: u32,
+    },
     /// The operation that returns is explained.
     Pass,
     Apply {
@@ -111,32 +113,34 @@ pub(super) struct Search {
     branch_count: u64,
     /// The first node that reached the farthest return.
     farthest: usize,
+    /// The node that has passed the last return.
+    end: Option<Node>,
     /// The branches that were tried, in all and before that node.
     pub work: u64,
     work_until_farthest: u64,
 }
 
 impl Search {
-    pub fn new(strategy: Strategy, timeline: &Timeline) -> Search {
+    pub fn new(strategy: Strategy, timeline: &Timeline, initial: &[u32]) -> Search {
         let words =
             if strategy == Strategy::Repeating { 0 } else { timeline.indeterminate.len().div_ceil(64) };
-        Search {
+        let mut search = Search {
             strategy,
             nodes: Vec::new(),
             latest: FxHashMap::default(),
             used: vec![0; words],
             words,
-            branches: BinaryHeap::from([Branch {
-                priority: 0,
-                number: 0,
-                from: NONE,
-                choice: Choice::Begin,
-            }]),
-            branch_count: 1,
+            branches: BinaryHeap::new(),
+            branch_count: 0,
             farthest: 0,
+            end: None,
             work: 0,
             work_until_farthest: 0,
+        };
+        for &state in initial.iter().rev() {
+            search.push(0, NONE, Choice::Begin { state });
         }
+        search
     }
 
     /// Tries up to `turn` branches, with the steps that are known.
@@ -167,13 +171,23 @@ impl Search {
         self.nodes.get(self.farthest).map_or(0, |node| node.next_return as usize)
     }
 
-    /// The tasks that change the state on a way to that return, each with the state after it.
-    pub fn longest_order(&self) -> Vec<(u32, u32)> {
-        let node = |number: u32| self.nodes.get(number as usize);
-        let ancestors = std::iter::successors(self.nodes.get(self.farthest), |child| node(child.parent));
-        let mut order = Vec::from_iter(ancestors.filter(|it| it.task != NONE).map(|it| (it.task, it.state)));
-        order.reverse();
-        order
+    /// The tasks that change the state on a way to that return, and the states before, between and after them.
+    pub fn longest_order(&self) -> (Vec<u32>, Vec<u32>) {
+        let path = self.path_to(self.nodes.get(self.farthest));
+        let changes = || path.iter().filter(|node| node.task != NONE);
+        let states = path.first().into_iter().chain(changes()).map(|node| node.state);
+        (changes().map(|node| node.task).collect(), states.collect())
+    }
+
+    /// The states of the linearization that it has found, each with the first return that it had not passed then.
+    pub fn linearization(&self) -> Vec<(usize, u32)> {
+        self.path_to(self.end.as_ref()).iter().map(|node| (node.next_return as usize, node.state)).collect()
+    }
+
+    fn path_to<'n>(&'n self, last: Option<&'n Node>) -> Vec<&'n Node> {
+        let mut path = Vec::from_iter(std::iter::successors(last, |it| self.nodes.get(it.parent as usize)));
+        path.reverse();
+        path
     }
 
     /// The states that it has reached.
@@ -201,7 +215,7 @@ impl Search {
         let mut newly_used = None;
         match branch.choice {
             Choice::Consider { chunk } => return self.consider(branch.from, chunk, timeline, session),
-            Choice::Begin => {}
+            Choice::Begin { state } => node.state = state,
             Choice::Pass => node.pass(timeline),
             Choice::Apply { task, state } => {
                 node.applied |= timeline.task(task).slot;
@@ -218,6 +232,7 @@ impl Search {
         }
         let next_return = loop {
             let Some(next) = timeline.returns.get(node.next_return as usize) else {
+                self.end = Some(node);
                 return Tried::ReachedEnd;
             };
             if node.applied & timeline.task(next.task).slot == 0 {
@@ -231,6 +246,9 @@ impl Search {
             if node.applied & task.slot == 0 {
                 match session.want((node.state, task.operation), self.is_speculative()) {
                     Some(next) if next.states().contains(&node.state) => node.explained |= task.slot,
+                    Some(next) if task.only_observes && !next.states().is_empty() => {
+                        node.explained |= task.slot
+                    }
                     Some(_) => {}
                     None => is_known = false,
                 }
@@ -289,6 +307,7 @@ impl Search {
             let is_applied = node.applied & timeline.task(task).slot != 0;
             if let Some(next) = next
                 && !is_applied
+                && !timeline.task(task).only_observes
             {
                 changes.extend(
                     next.states().iter().filter(|state| **state != node.state).map(|state| (task, *state)),
@@ -369,7 +388,7 @@ impl Node {
         applied: 0,
         explained: 0,
         next_return: 0,
-        state: INITIAL,
+        state: 0,
         used: 0,
         used_count: 0,
         parent: NONE,

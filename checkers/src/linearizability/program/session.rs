@@ -13,8 +13,6 @@ use serde::de::{self, DeserializeOwned, IgnoredAny};
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-/// The number of the initial state.
-pub(super) const INITIAL: u32 = 0;
 /// The most steps or operations in one request.
 const BATCH_MAX: usize = 1_024;
 /// How long a request may take. The libraries report a hanging step sooner, with its traceback.
@@ -63,6 +61,33 @@ pub(super) struct Shown {
     pub operations: Vec<Option<String>>,
 }
 
+/// How the model gets a recorded operation.
+#[derive(Clone)]
+pub(super) enum Variant {
+    AsRecorded,
+    /// Indeterminate, and without a partial result.
+    Indeterminate,
+    Returning(Value),
+}
+
+struct Defined<'s> {
+    call: &'s Call,
+    outcome: &'s Outcome<Value>,
+    variant: Variant,
+}
+
+impl Defined<'_> {
+    /// Its definition or its text.
+    fn written(&self, write: fn(&Call, &Outcome<Value>) -> String) -> String {
+        let outcome = match &self.variant {
+            Variant::AsRecorded => return write(self.call, self.outcome),
+            Variant::Indeterminate => Outcome::info("made up"),
+            Variant::Returning(result) => Outcome::Ok(result.clone()),
+        };
+        write(&Call { partial: None, ..self.call.clone() }, &outcome)
+    }
+}
+
 /// An error that the model has reported, with its position among the steps.
 type ModelError = (String, Option<usize>);
 
@@ -70,7 +95,9 @@ pub(super) struct Session<'s> {
     program: &'s dyn TestProgram,
     connection: &'s mut dyn Connection,
     budget: &'s Budget,
-    operations: Vec<(&'s Call, &'s Outcome<Value>)>,
+    /// The states in which a key may begin.
+    pub initial: Vec<u32>,
+    operations: Vec<Defined<'s>>,
     /// How many of these the process knows.
     defined: usize,
     /// `None` while a step is only wanted.
@@ -95,6 +122,7 @@ impl<'s> Session<'s> {
             program,
             connection,
             budget,
+            initial: vec![0],
             operations: Vec::new(),
             defined: 0,
             answers: FxHashMap::default(),
@@ -104,18 +132,38 @@ impl<'s> Session<'s> {
             log: Vec::new(),
             states: 1,
         };
-        session.request::<IgnoredAny>(r#"{"op":"reset"}"#).map_err(|trouble| session.stop(trouble))?;
+        let answer: serde_json::Value =
+            session.request(r#"{"op":"reset"}"#).map_err(|trouble| session.stop(trouble))?;
+        // Any other answer only acknowledges the request.
+        if let Ok(initial) = Vec::<u32>::deserialize(answer)
+            && !initial.is_empty()
+        {
+            session.initial = initial;
+        }
         Ok(session)
     }
 
     /// Numbers an operation. The process gets it with the next request.
     pub fn define(&mut self, call: &'s Call, outcome: &'s Outcome<Value>) -> u32 {
-        self.operations.push((call, outcome));
+        self.operations.push(Defined { call, outcome, variant: Variant::AsRecorded });
         self.operations.len() as u32 - 1
     }
 
+    /// Numbers an operation that differs from this one only in its outcome.
+    pub fn vary(&mut self, number: u32, variant: Variant) -> u32 {
+        let (call, outcome) = self.operation(number);
+        self.operations.push(Defined { call, outcome, variant });
+        self.operations.len() as u32 - 1
+    }
+
+    /// An operation as it was recorded.
     pub fn operation(&self, number: u32) -> (&'s Call, &'s Outcome<Value>) {
-        self.operations[number as usize]
+        let Defined { call, outcome, .. } = self.operations[number as usize];
+        (call, outcome)
+    }
+
+    pub fn is_as_recorded(&self, number: u32) -> bool {
+        matches!(self.operations[number as usize].variant, Variant::AsRecorded)
     }
 
     /// The answer to a step, if it was asked.
@@ -222,8 +270,7 @@ impl<'s> Session<'s> {
 
     /// An operation, for a message.
     pub fn text(&self, operation: u32) -> String {
-        let (call, outcome) = self.operation(operation);
-        call.text(outcome)
+        self.operations[operation as usize].written(Call::text)
     }
 
     /// A step, for a message. The process may be unable to describe the state.
@@ -267,7 +314,8 @@ impl<'s> Session<'s> {
 
     /// A model that ignores the result would apply an operation that the store has refused.
     fn refuse_changing_refusal(&mut self, step: Step, next: &Next) -> Result<(), Stop> {
-        let is_refusal = matches!(self.operation(step.1).1, Outcome::Fail(Failure::Refused(_)));
+        let is_refusal = self.is_as_recorded(step.1)
+            && matches!(self.operation(step.1).1, Outcome::Fail(Failure::Refused(_)));
         if !is_refusal || !matches!(next, Next::One(state) if *state != step.0) {
             return Ok(());
         }
@@ -333,8 +381,8 @@ fn miscounted(answers: usize, questions: usize) -> Stop {
     Stop::Broken(format!("gave {answers} answers to a request for {questions}"))
 }
 
-fn define_request(operations: &[(&Call, &Outcome<Value>)]) -> String {
-    let definitions = Vec::from_iter(operations.iter().map(|(call, outcome)| call.definition(outcome)));
+fn define_request(operations: &[Defined<'_>]) -> String {
+    let definitions = Vec::from_iter(operations.iter().map(|operation| operation.written(Call::definition)));
     format!(r#"{{"op":"define","operations":[{}]}}"#, definitions.join(","))
 }
 

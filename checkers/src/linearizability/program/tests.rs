@@ -6,10 +6,13 @@ use super::timeline::Timeline;
 use super::*;
 use crate::linearizability::tests::oracle::is_linearizable;
 use crate::synthetic::Simulation;
+use elenchus_core::figure;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::process::Process;
 use elenchus_core::program::Trouble;
 use elenchus_core::random::{Rng, Seed};
+use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use serde_json::{Value as Json, json};
 use std::time::Duration;
@@ -111,6 +114,7 @@ fn correct_history(simulation: Simulation, key: i64) -> Vec<Recorded> {
         f: (*rng.pick(&["read", "read", "read", "write", "add", "swap", "drift", "get-and-clear"])).into(),
         key: Some(Value::Int(key)),
         value: Value::Int(rng.below(4) as i64),
+        partial: None,
     };
     let outcome = |state: &i64, call: &Call| match (&*call.f, call.value.as_int().unwrap()) {
         ("add", amount) => Outcome::Ok(Value::Int((state + amount) % 4)),
@@ -151,7 +155,7 @@ fn every_strategy_agrees_with_brute_force() {
         let mut session = Session::begin(&program, &mut connection, &budget).unwrap();
         let timeline = Timeline::new(&Vec::from_iter(&operations), &|_| false, &mut session).ok().unwrap();
         for strategy in [Strategy::Sparing, Strategy::Eager, Strategy::Repeating] {
-            let mut search = Search::new(strategy, &timeline);
+            let mut search = Search::new(strategy, &timeline, &session.initial);
             let progress = loop {
                 match search.advance(&timeline, &mut session, 5) {
                     Progress::Unfinished => session.ask_wanted().unwrap(),
@@ -195,6 +199,43 @@ fn a_violation_is_found_among_many_keys_and_timeouts() {
     let verdict = verdict(&operations);
     let blamed = verdict.anomalies[0].operations.iter().find(|exhibit| exhibit.guilty).unwrap();
     assert_eq!((verdict.anomalies[0].key.as_deref(), blamed.call), (Some("11"), operations[last_read].call));
+}
+
+/// The classes that a check finds if some are accepted. The operations run one after the other.
+fn all_classes(operations: &[(&str, i64, i64)]) -> Vec<String> {
+    let recorded = |(&(f, argument, result), at): (&(&str, i64, i64), u32)| Recorded {
+        process: Process(0),
+        op: Call { f: f.into(), key: None, value: Value::Int(argument), partial: None },
+        outcome: Outcome::Ok(Value::Int(result)),
+        call: 2 * at,
+        done: 2 * at + 1,
+        called: Time::ZERO,
+        ended: None,
+    };
+    let operations = Vec::from_iter(operations.iter().zip(0..).map(recorded));
+    let checker = ProgramModel::new(Arc::new(DialProgram::default()), Subject::History, Vec::new());
+    let verdict = checker.verdict(&operations, &Budget::unlimited().with_every_class()).unwrap();
+    assert_eq!(figure::NOT_SEARCHED.of(&verdict), None);
+    let mut classes = Vec::from_iter(verdict.anomalies.into_iter().map(|anomaly| anomaly.class));
+    classes.sort();
+    classes
+}
+
+#[test]
+fn a_violation_hides_no_later_one_of_its_key() {
+    let operations = [("write", 1, 1), ("read", 0, 0), ("read", 0, 0), ("add", 1, 9), ("read", 0, 7)];
+    assert_eq!(
+        all_classes(&operations),
+        ["impossible-add-result", "impossible-read-result", "stale-read-result"]
+    );
+}
+
+#[test]
+fn a_wrong_result_is_not_blamed_on_later_operations() {
+    // The second `add` may or may not have taken effect.
+    for count in [1, 2] {
+        assert_eq!(all_classes(&[("add", 1, 1), ("add", 1, 1), ("read", 0, count)]), ["stale-add-result"]);
+    }
 }
 
 #[test]

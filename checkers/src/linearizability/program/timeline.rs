@@ -4,7 +4,7 @@ use super::calls::{Recorded, has_failed};
 use super::session::Session;
 use elenchus_core::event::Index;
 use elenchus_core::sorting::OrderBy;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::ops::Range;
 
 /// A bit for each slot. An operation with a result occupies a slot from its call to its return.
@@ -23,6 +23,8 @@ pub(super) struct Task {
     pub slot: Slots,
     /// The last earlier indeterminate operation that equals this one, as an index into [`Timeline::indeterminate`].
     pub twin: Option<u32>,
+    /// Whether it only stands for a partial result, which must be possible at some time. Another task has its effect.
+    pub only_observes: bool,
 }
 
 pub(super) struct Return {
@@ -36,6 +38,7 @@ pub(super) struct Return {
 
 #[derive(Default)]
 pub(super) struct Timeline {
+    /// In the order of their calls.
     pub tasks: Vec<Task>,
     pub returns: Vec<Return>,
     open: Vec<u32>,
@@ -55,26 +58,57 @@ impl Timeline {
         is_left_out: &dyn Fn(&str) -> bool,
         session: &mut Session<'s>,
     ) -> Result<Timeline, TooConcurrent> {
-        let mut timeline = Timeline::default();
-        // For each kind of indeterminate operation, its number and its latest place in `indeterminate`.
-        let mut kinds: FxHashMap<_, (u32, Option<u32>)> = FxHashMap::default();
+        let mut tasks = Vec::new();
+        let mut left_out = Vec::new();
+        // The number of each kind of indeterminate operation.
+        let mut kinds = FxHashMap::default();
         for (at, recorded) in (0..).zip(operations).filter(|(_, recorded)| !has_failed(recorded)) {
             let Recorded { op, outcome, call, done, .. } = *recorded;
-            let task = |operation, twin| Task { at, operation, call: *call, done: *done, slot: 0, twin };
-            if !outcome.is_info() {
-                timeline.tasks.push(task(session.define(op, outcome), None));
-                continue;
-            }
-            let kind = kinds.entry((&op.f, &op.key, &op.value));
-            let (operation, latest) = kind.or_insert_with(|| (session.define(op, outcome), None));
-            if is_left_out(&op.f) {
-                timeline.left_out.push(task(*operation, None));
-                continue;
-            }
-            let twin = latest.replace(timeline.indeterminate.len() as u32);
-            timeline.indeterminate.push(timeline.tasks.len() as u32);
-            timeline.tasks.push(task(*operation, twin));
+            let operation = if outcome.is_info() {
+                let kind = kinds.entry((&op.f, &op.key, &op.value, &op.partial));
+                *kind.or_insert_with(|| session.define(op, outcome))
+            } else {
+                session.define(op, outcome)
+            };
+            let task =
+                Task { at, operation, call: *call, done: *done, slot: 0, twin: None, only_observes: false };
+            if outcome.is_info() && is_left_out(&op.f) { left_out.push(task) } else { tasks.push(task) }
         }
+        Timeline::of(tasks, left_out)
+    }
+
+    /// The same, but these operations are no longer left out.
+    pub fn including(&self, operations: &FxHashSet<u32>) -> Result<Timeline, TooConcurrent> {
+        let (included, left_out): (Vec<Task>, Vec<Task>) =
+            self.left_out.iter().partition(|task| operations.contains(&task.operation));
+        Timeline::of([&self.tasks[..], &included].concat(), left_out)
+    }
+
+    /// The same, but the partial results of these indeterminate tasks must be possible before the key's last event.
+    pub fn observing(&self, tasks: &[Task]) -> Result<Timeline, TooConcurrent> {
+        let last_event = |task: &Task| if task.done == Recorded::OPEN { task.call } else { task.done };
+        let done = self.tasks.iter().chain(&self.left_out).map(last_event).max().unwrap_or(0);
+        let observers = tasks.iter().map(|task| Task { done, only_observes: true, ..*task });
+        Timeline::of(self.tasks.iter().copied().chain(observers).collect(), self.left_out.clone())
+    }
+
+    /// The same, but a task is replaced with this indeterminate `operation`, which is left out until it is needed.
+    pub fn without_result(&self, task: &Task, operation: u32) -> Result<Timeline, TooConcurrent> {
+        let others = |tasks: &[Task]| Vec::from_iter(tasks.iter().copied().filter(|it| it.at != task.at));
+        let mut left_out = others(&self.left_out);
+        left_out.push(Task { operation, done: Recorded::OPEN, slot: 0, only_observes: false, ..*task });
+        Timeline::of(others(&self.tasks), left_out)
+    }
+
+    fn of(mut tasks: Vec<Task>, left_out: Vec<Task>) -> Result<Timeline, TooConcurrent> {
+        tasks.order_by_key(|task| task.call);
+        let mut indeterminate = Vec::new();
+        let mut latest_places = FxHashMap::default();
+        for (number, task) in (0..).zip(&mut tasks).filter(|(_, task)| task.done == Recorded::OPEN) {
+            task.twin = latest_places.insert(task.operation, indeterminate.len() as u32);
+            indeterminate.push(number);
+        }
+        let mut timeline = Timeline { tasks, indeterminate, left_out, ..Timeline::default() };
         timeline.find_returns()?;
         Ok(timeline)
     }
@@ -90,7 +124,7 @@ impl Timeline {
         let mut occupied: Slots = 0;
         for due in by_return {
             let now = self.task(due).done;
-            while let Some(called) = uncalled.next_if(|task| self.task(*task).call < now) {
+            while let Some(called) = uncalled.next_if(|task| self.task(*task).call <= now) {
                 let slot = Slots::checked_shl(1, occupied.trailing_ones()).ok_or(TooConcurrent)?;
                 self.tasks[called as usize].slot = slot;
                 occupied |= slot;
@@ -98,7 +132,7 @@ impl Timeline {
             }
             let first = self.open.len();
             self.open.extend(&open);
-            let indeterminate = self.indeterminate.partition_point(|task| self.task(*task).call < now);
+            let indeterminate = self.indeterminate.partition_point(|task| self.task(*task).call <= now);
             self.returns.push(Return { task: due, open: first..self.open.len(), indeterminate });
             open.retain(|task| *task != due);
             occupied &= !self.task(due).slot;
