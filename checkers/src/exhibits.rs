@@ -63,6 +63,7 @@ pub(crate) fn count(n: usize, noun: &str) -> String {
 /// A readable duration: `1.20 s`, `34 ms`, `120 µs`.
 pub(crate) fn span(duration: Duration) -> String {
     match duration.as_nanos() {
+        1..1_000 => format!("{} ns", duration.as_nanos()),
         0..1_000_000 => format!("{} µs", duration.as_micros()),
         1_000_000..1_000_000_000 => format!("{} ms", duration.as_millis()),
         _ => format!("{:.2} s", duration.as_secs_f64()),

@@ -59,8 +59,9 @@ impl Fields<'_> {
     /// When a field is [`Fields::missing`].
     pub fn push_to(self, builder: &mut HistoryBuilder) -> Result<(), Malformed> {
         let position = builder.len() as u64;
+        let unit = builder.time_unit();
         builder.push_draft(Draft {
-            time: self.time.unwrap_or(Time(position)),
+            time: Time(self.time.map_or(position, |time| time.0.saturating_mul(unit))),
             process: self.process.expect("readers refuse events without a process"),
             kind: self.kind.expect("readers refuse events without a type"),
             f: &self.f.expect("readers refuse events without a function"),

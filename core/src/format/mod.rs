@@ -16,6 +16,8 @@ mod plain_reader;
 pub mod porcupine_json;
 pub mod sessions;
 mod text;
+#[doc(hidden)]
+pub mod wrapper;
 
 pub(crate) use fields::NAMES as FIELD_NAMES;
 pub use text::ReadError;
@@ -152,7 +154,8 @@ pub fn locate_mapped(
     if format == Format::PorcupineJson {
         return None;
     }
-    let text = encoding::decode(bytes).ok()?;
+    let mut text = encoding::decode(bytes).ok()?;
+    wrapper::remove(text.to_mut()).ok()?;
     let refused = read_into(HistoryBuilder::refusing(index).with_mapping(mapping.clone()), &text, format);
     refused.err().map(|error| (error.line, error.column))
 }

@@ -166,7 +166,7 @@ fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<
         reader.peek();
         let at = reader.at;
         let value = reader.value(0)?;
-        let field = match decoder.mapping.field(None, &name).to_ascii_lowercase().as_str() {
+        let field = match decoder.mapping.field(None, &name, &value).to_ascii_lowercase().as_str() {
             IGNORED => continue,
             "clientid" | "process" => &mut client,
             "input" => &mut input,
@@ -195,7 +195,7 @@ fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<
     let end = match end {
         None | Some((Value::Nil, _)) => None,
         Some((value, at)) => match time(&value, at)? {
-            i64::MAX => None,
+            End::NEVER => None,
             earlier if earlier < call => {
                 let what = format!(
                     "expected a return after the call at {call}, found {earlier}; omit it if the \
@@ -208,7 +208,10 @@ fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<
     };
     if decoder.mapping.keeps_structs && !is_flat {
         let output = output.map_or(Value::Nil, |(output, _)| output);
-        let end = end.map(|at| End { at, kind: Kind::Ok, output, error: None, may_be_unset: false });
+        let end = match end {
+            Some(at) => Some(End { at, kind: Kind::Ok, output, error: None, may_be_unset: false }),
+            None => End::of_partial_result(output),
+        };
         let f = decoder.function_in(&input).map_err(|what| ParseError::new(input_at, what))?;
         return Ok(Entry { client, f, key: None, input, call, end, extra });
     }
@@ -227,10 +230,15 @@ fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<
             output = Value::Map(flags.into_iter().chain([(Value::str("value"), output)]).collect());
         }
     }
-    let end = end
-        .map(|at| decoder.output(at, &input, output))
-        .transpose()
-        .map_err(|what| ParseError::new(output_at, what))?;
+    let end = match end {
+        Some(at) => {
+            Some(decoder.output(at, &input, output).map_err(|what| ParseError::new(output_at, what))?)
+        }
+        None if decoder.mapping.keeps_structs => {
+            decoder.output(End::NEVER, &input, output).ok().and_then(|end| End::of_partial_result(end.output))
+        }
+        None => None,
+    };
     Ok(Entry { client, f: input.f, key: input.key, input: input.value, call, end, extra })
 }
 
@@ -240,7 +248,8 @@ fn take_struct(
     mapping: &Mapping,
     is_meant: impl Fn(&str) -> bool,
 ) -> Option<Value> {
-    let own = extra.extract_if(.., |(name, _)| is_meant(&mapping.field(None, name).to_ascii_lowercase()));
+    let own = extra
+        .extract_if(.., |(name, value)| is_meant(&mapping.field(None, name, value).to_ascii_lowercase()));
     let fields: Box<[_]> = own.map(|(name, value)| (Value::str(&name), value)).collect();
     (!fields.is_empty()).then_some(Value::Map(fields))
 }
@@ -298,12 +307,15 @@ fn log_of(mut entries: Vec<Entry>, mapping: &Mapping) -> Result<(HistoryBuilder,
     }
     ends.sort_unstable();
     let began = ends.first().map_or(0, |(at, ..)| *at);
+    // A partial result is recorded with the last event, so that the history keeps its length in time.
+    let last = ends.iter().map(|(at, ..)| *at).rfind(|at| *at != End::NEVER).unwrap_or(began);
+    let unit = mapping.time_unit();
     let mut processes = Processes::new(&entries);
     let mut of_entry = vec![Process(0); entries.len()];
     let mut builder = HistoryBuilder::new().with_mapping(mapping.clone());
     for (at, is_return, i) in ends {
         let entry = &mut entries[i as usize];
-        let time = Time(at.wrapping_sub(began) as u64);
+        let time = Time((at.min(last).wrapping_sub(began) as u64).saturating_mul(unit));
         let (f, key) = (entry.f.clone(), entry.key.clone());
         let event = if is_return {
             let End { kind, output, error, .. } =

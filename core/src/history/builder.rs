@@ -5,6 +5,7 @@ use super::packed::{Packer, ParsedStep};
 use super::scalar::{RecentScalars, Scalar};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use super::{DOCUMENT, ParsedDocument, documents};
+use crate::access::Access;
 use crate::event::{Event, Index, Kind};
 use crate::mapping::{IGNORED_EVENT, MARKER_EVENT, Mapping};
 use crate::process::Process;
@@ -14,6 +15,10 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;
+
+/// The functions of built-in models that [`Access::of`] does not know.
+const OTHER_OPERATIONS: [&str; 11] =
+    ["acquire", "release", "contains", "dequeue", "drain", "peek", "poll", "pop", "take", "top", "txn"];
 
 /// Builds a history. Each event is stored in columns at once, so the caller need not keep it.
 pub struct HistoryBuilder {
@@ -135,6 +140,11 @@ impl HistoryBuilder {
 
     pub(crate) fn mapping(&self) -> Option<&Mapping> {
         self.mapping.as_ref()
+    }
+
+    /// The nanoseconds in one unit of the file's times.
+    pub(crate) fn time_unit(&self) -> u64 {
+        self.mapping().map_or(1, Mapping::time_unit)
     }
 
     /// The kind of event that a type stands for.
@@ -347,7 +357,18 @@ impl HistoryBuilder {
         if self.mapping.is_none() || is_completed {
             return String::new();
         }
-        format!("; if `{f}` is no operation, use --map {f}=ignore")
+        let ours = self.mapping().map_or(f, |mapping| mapping.function(f));
+        let is_operation =
+            Access::of(ours, &draft.value, None) != Access::Unknown || OTHER_OPERATIONS.contains(&ours);
+        let is_first_of_process = (0..history.len() as Index).all(|at| history.process(at) != draft.process);
+        // Ignoring an operation would hide a violation, or invent one.
+        if is_first_of_process && (is_operation || !draft.value.is_nil()) {
+            "; if the file is an excerpt, begin it at a moment when no operation is in progress".into()
+        } else if is_operation {
+            String::new()
+        } else {
+            format!("; if `{f}` is no operation, use --map {f}=ignore")
+        }
     }
 
     /// Keeps the position of an event that is no operation. Checkers skip the events of the nemesis.

@@ -126,7 +126,7 @@ impl Mapping {
 
     /// The same for any error.
     pub fn settles_error(&self, f: &str, error: &Value) -> bool {
-        self.applying(Some(f)).any(|rule| rule.is_value(error))
+        self.applying(Some(f)).any(|rule| rule.is_error(error))
     }
 
     /// The rules that still matter after a history was translated: they state meanings, or settle a question without a
@@ -148,15 +148,24 @@ impl Mapping {
         self.applying(None).any(Rule::is_for_readers)
     }
 
-    /// Our name of a field, in an operation of the function `f` if that is known.
-    pub(crate) fn field<'a>(&self, f: Option<&str>, theirs: &'a str) -> &'a str {
-        self.field_rule(f, theirs).and_then(|rule| rule.mark_used().field()).unwrap_or(theirs)
+    /// Our name of a field with this content, in an operation of the function `f` if that is known.
+    pub(crate) fn field<'a>(&self, f: Option<&str>, theirs: &'a str, content: &Value) -> &'a str {
+        let rule = self.applying(f).find(|rule| rule.names_field(theirs, content));
+        rule.and_then(|rule| rule.mark_used().field()).unwrap_or(theirs)
+    }
+
+    /// The nanoseconds in one unit of the file's times, by the name of their field, such as `call_us`.
+    pub(crate) fn time_unit(&self) -> u64 {
+        let of_times =
+            self.rules.iter().filter(|rule| matches!(rule.ours, Ours::Field("time" | "call" | "return")));
+        of_times.filter_map(|rule| without_time_unit(&rule.name).1).next().unwrap_or(1)
     }
 
     /// Our name of a field while an event is parsed. Most fields are left to [`Mapping::translate_names`], since an
     /// event may have two that become its value.
     pub(crate) fn event_field(&self, theirs: &str) -> Option<&'static str> {
-        self.field_rule(None, theirs).filter(|rule| rule.is_for_readers())?.mark_used().field()
+        let rule = self.applying(None).find(|rule| rule.field().is_some() && rule.names(theirs));
+        rule.filter(|rule| rule.is_for_readers())?.mark_used().field()
     }
 
     /// The kind of event that a type stands for.
@@ -170,10 +179,6 @@ impl Mapping {
         })
     }
 
-    fn field_rule(&self, f: Option<&str>, theirs: &str) -> Option<&Rule> {
-        self.applying(f).find(|rule| rule.field().is_some() && rule.names(theirs))
-    }
-
     /// The rules for an operation of this function, by either of its names. Those for it alone come first.
     fn applying(&self, f: Option<&str>) -> impl Iterator<Item = &Rule> {
         let is_own = move |rule: &&Rule| {
@@ -181,6 +186,24 @@ impl Mapping {
             own.eq_ignore_ascii_case(f) || self.function(own) == f || self.function(f) == own
         };
         self.rules.iter().filter(is_own).chain(self.rules.iter().filter(|rule| rule.function.is_none()))
+    }
+}
+
+/// The name of a field for a time in lower case, without the unit at its end, and the nanoseconds in that unit.
+#[doc(hidden)]
+pub fn without_time_unit(name: &str) -> (String, Option<u64>) {
+    // Seconds come last, since the names of the other units end like theirs.
+    const UNITS: [(&str, u64); 4] = [
+        ("ns nsec nano nanos nanoseconds", 1),
+        ("us µs usec micro micros microseconds", 1_000),
+        ("ms msec milli millis milliseconds", 1_000_000),
+        ("_s -s sec secs seconds", 1_000_000_000),
+    ];
+    let name = name.to_lowercase();
+    let mut endings = UNITS.iter().flat_map(|(words, nanos)| words.split(' ').map(|word| (word, *nanos)));
+    match endings.find_map(|(word, nanos)| Some((name.strip_suffix(word)?, nanos))) {
+        Some((stem, nanos)) => (stem.to_owned(), Some(nanos)),
+        None => (name, None),
     }
 }
 

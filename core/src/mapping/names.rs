@@ -32,8 +32,12 @@ impl Mapping {
         let builder = HistoryBuilder::packing().with_mapping(self.clone());
         let translated = history.rewritten_into(builder, &mut |call, done| {
             let argument = call.value.clone();
+            self.name_items(call);
             self.translate_event(call);
             if let Some(done) = done {
+                if self.repeats_named_item(done, &argument) {
+                    self.name_items(done);
+                }
                 self.translate_event(done);
                 // The completion of an update often repeats its argument.
                 if done.value == argument && !argument.is_nil() && is_update(call) {
@@ -43,6 +47,32 @@ impl Mapping {
             Ok(())
         })?;
         Ok(Cow::Owned(translated))
+    }
+
+    /// Turns a list into a map, if rules such as `0=key` name some of its items. The other items become its `value`.
+    fn name_items(&self, event: &mut Event) {
+        let Some(items) = event.value.as_items() else { return };
+        let is_named = |at: usize| self.applying(Some(&event.f)).any(|rule| rule.position() == Some(at));
+        let (named, others): (Vec<_>, Vec<_>) =
+            items.iter().cloned().enumerate().partition(|(at, _)| is_named(*at));
+        if named.is_empty() {
+            return;
+        }
+        let mut entries =
+            Vec::from_iter(named.into_iter().map(|(at, item)| (Value::str(&at.to_string()), item)));
+        match &others[..] {
+            [] => {}
+            [(_, only)] => entries.push((Value::str("value"), only.clone())),
+            _ => entries.push((Value::str("value"), Value::vector(others.into_iter().map(|(_, item)| item)))),
+        }
+        event.value = Value::Map(entries.into());
+    }
+
+    /// Whether a completion has the layout of its argument. Otherwise a list in it is the result itself.
+    fn repeats_named_item(&self, done: &Event, argument: &Value) -> bool {
+        let Some(first) = self.applying(Some(&done.f)).filter_map(Rule::position).min() else { return false };
+        let named = argument.as_items().map_or(Some(argument), |items| items.get(first));
+        argument.is_nil() || done.value.as_items().and_then(|items| items.get(first)) == named
     }
 
     fn translate_event(&self, event: &mut Event) {
@@ -66,7 +96,7 @@ impl Mapping {
         }
         // What is left of a result with a flag is usually its value.
         if !found.is_empty() && found.iter().all(|(ours, _)| !ENTRIES.contains(ours)) {
-            let own = take_entry(&mut event.value, |name| name.eq_ignore_ascii_case("value"));
+            let own = take_entry(&mut event.value, |name, _| name.eq_ignore_ascii_case("value"));
             found.splice(..0, own.map(|content| ("value", content)));
         }
         // The flags qualify the value, so they come last.
@@ -84,8 +114,9 @@ fn take(event: &mut Event, rule: &Rule) -> Option<Value> {
     if let Some(at) = event.extra.iter().position(|(name, _)| rule.names(name)) {
         return Some(event.extra.remove(at).1);
     }
-    let entry = take_entry(&mut event.value, |name| rule.names(name));
-    let is_argument = rule.function.is_some() && rule.names("value") && event.kind == Kind::Invoke;
+    let entry = take_entry(&mut event.value, |name, content| rule.names_field(name, content));
+    let is_argument =
+        rule.function.is_some() && rule.names_field("value", &event.value) && event.kind == Kind::Invoke;
     match entry {
         None if is_argument => Some(std::mem::replace(&mut event.value, Value::Nil)),
         entry => entry,
@@ -93,9 +124,11 @@ fn take(event: &mut Event, rule: &Rule) -> Option<Value> {
 }
 
 /// Removes an entry from a map. Nil replaces a map that has no other.
-fn take_entry(map: &mut Value, is_meant: impl Fn(&str) -> bool) -> Option<Value> {
+fn take_entry(map: &mut Value, is_meant: impl Fn(&str, &Value) -> bool) -> Option<Value> {
     let Value::Map(entries) = map else { return None };
-    let at = entries.iter().position(|(name, _)| name.as_text().is_some_and(&is_meant))?;
+    let at = entries
+        .iter()
+        .position(|(name, content)| name.as_text().is_some_and(|name| is_meant(name, content)))?;
     let mut others = std::mem::take(entries).into_vec();
     let (_, content) = others.remove(at);
     *map = if others.is_empty() { Value::Nil } else { Value::Map(others.into()) };

@@ -163,6 +163,22 @@ impl Rule {
         }
     }
 
+    /// The same for an error, which is text even if it reads like another value, as `"nil"` does.
+    pub fn is_error(&self, error: &Value) -> bool {
+        self.is_value(error) || error.as_text() == Some(&self.name)
+    }
+
+    /// Whether it names a field that has this content. `value=ok` means the status `value`, unless that field is a flag.
+    pub fn names_field(&self, name: &str, content: &Value) -> bool {
+        let means_status = self.ours == Ours::Kind(Kind::Ok) && self.names("value");
+        self.field().is_some() && self.names(name) && (!means_status || matches!(content, Value::Bool(_)))
+    }
+
+    /// The item of a list that it names as a field, as in `0=key`.
+    pub fn position(&self) -> Option<usize> {
+        if matches!(self.ours, Ours::Field(_)) { usize::try_from(self.value.as_int()?).ok() } else { None }
+    }
+
     /// The field that the left side is, if it can be one.
     pub fn field(&self) -> Option<&'static str> {
         match self.ours {

@@ -41,7 +41,7 @@ impl Mapping {
 
     /// Whether this error of a function says that there was none.
     pub(crate) fn means_success(&self, f: &str, error: &Value) -> bool {
-        let is_meant = |rule: &&Rule| rule.ours == Ours::Kind(Kind::Ok) && rule.is_value(error);
+        let is_meant = |rule: &&Rule| rule.ours == Ours::Kind(Kind::Ok) && rule.is_error(error);
         self.applying(Some(f)).find(is_meant).map(Rule::mark_used).is_some()
     }
 }
@@ -58,7 +58,7 @@ impl Rule {
             (Kind::Ok, _) => self.is_value(&done.value) && (done.value != call.value || !is_update(call)),
             (_, Some(error)) => {
                 let word = error.as_items().and_then(<[Value]>::first);
-                self.is_value(error) || word.is_some_and(|word| self.is_value(word))
+                self.is_error(error) || word.is_some_and(|word| self.is_value(word))
             }
             (_, None) => false,
         }
@@ -91,7 +91,8 @@ fn set_outcome(call: &Event, done: &mut Event, ours: &Ours) {
         }
         Ours::Kind(Kind::Ok) => {
             done.kind = Kind::Ok;
-            if !was_ok {
+            // The result of a read may equal a status by chance.
+            if !was_ok || Access::of(&call.f, &call.value, None) == Access::Read {
                 done.value = result;
             }
         }

@@ -5,7 +5,7 @@
 
 use crate::format::jsonl::{Block, Stream};
 use crate::format::porcupine_json::{self, GoHabits};
-use crate::format::{self, Format, ReadError, Recording, edn, encoding};
+use crate::format::{self, Format, ReadError, Recording, edn, encoding, wrapper};
 use crate::history::{History, HistoryBuilder};
 use crate::mapping::Mapping;
 use std::io::{self, Read};
@@ -79,7 +79,9 @@ fn read_into(
     let is_long = read_block(source, &mut text)?;
     let source = &mut encoding::Decoding::after(&mut text, source);
     // Blocks are parsed without the builder, and so without its mapping.
-    let is_streamed = is_long && !builder.mapping().is_some_and(Mapping::changes_events);
+    let is_mapped = builder.mapping().is_some_and(Mapping::changes_events);
+    let may_be_wrapped = builder.mapping().is_some() && wrapper::may_begin(&text);
+    let is_streamed = is_long && !is_mapped && !may_be_wrapped;
     if is_streamed && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&text) {
         return Ok(of_events(
             Format::Jsonl,
@@ -98,14 +100,19 @@ fn read_into(
         source.read_to_end(&mut text)?;
     }
     // Decoding happens in place, so that the readers need not copy the text.
-    let text = encoding::decode(text)?;
+    let mut text = encoding::decode(text)?;
+    let name = if may_be_wrapped { wrapper::remove(text.to_mut())? } else { None };
     let format = format.unwrap_or_else(|| format::detect(&text));
-    if format == Format::PorcupineJson {
+    let mut file = if format == Format::PorcupineJson {
         let (recording, habits) =
             porcupine_json::read_text(&text, &builder.mapping().cloned().unwrap_or_default())?;
-        return Ok(ForeignFile { format, recording, habits: Some(habits) });
-    }
-    Ok(of_events(format, format::read_into(builder, &text, format)?))
+        ForeignFile { format, recording, habits: Some(habits) }
+    } else {
+        of_events(format, format::read_into(builder, &text, format)?)
+    };
+    let note = |name| format!("the history is the array \"{name}\"; the rest of the file is not used");
+    file.recording.complaints.extend(name.map(note));
+    Ok(file)
 }
 
 /// The part of a log in JSON lines that was read. It must not be used after an error.

@@ -1,7 +1,8 @@
-//! Suggests the mapping with which a refused history would fit. A suggestion is never applied unasked.
+//! Guesses rules from the names in a history. `suggestions` tries them.
 
 use super::input::Input;
 use elenchus_checkers::models::catalogue::{CATALOGUE, Entry};
+use elenchus_core::mapping::without_time_unit;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Our fields, each with the names that other programs give it, in lower case and without separators.
@@ -9,8 +10,8 @@ const FIELDS: [(&str, &str); 14] = [
     ("type", "phase event stage status"),
     ("f", "kind optype operation opcode method function fn cmd command action verb name type op"),
     ("process", "client clientid thread threadid worker pid proc"),
-    ("call", "start starttime startns begin invoke invoked invokedat calltime"),
-    ("return", "end endtime endns finish complete completed completedat returntime"),
+    ("call", "start started begin began invoke invoked invocation call called"),
+    ("return", "end ended finish finished complete completed completion return returned"),
     ("key", "k keyname object obj register path name"),
     ("value", "val v data payload arg args argument result res ret out count"),
     ("exists", "found present hit"),
@@ -27,6 +28,8 @@ const OF_OPERATIONS: [&str; 2] = ["call", "return"];
 const OF_EVENTS: [&str; 1] = ["type"];
 
 const STATUS: &str = "status outcome";
+/// The names of a value that only a completion has.
+const RESULTS: &str = "result res ret out";
 
 /// Our types, each with the names that other programs give it.
 const TYPES: [(&str, &str); 4] = [
@@ -55,18 +58,45 @@ const FUNCTIONS: [&str; 15] = [
     "append concat",
 ];
 
+/// The position of compare-and-set among them.
+const CAS: usize = 2;
+
 fn has(names: &str, name: &str) -> bool {
     names.split(' ').any(|other| other == name)
 }
 
-/// The rules for the fields and types in the beginning of a file, in JSON or EDN.
-pub(super) fn for_fields(beginning: &str) -> Vec<String> {
-    let Words { keys, texts } = Words::of(beginning);
-    let plain = |name: &str| name.to_ascii_lowercase().replace(['-', '_'], "");
-    let has_key = |ours: &str| keys.iter().any(|key| key.eq_ignore_ascii_case(ours));
+/// A key of the file, as the names for one of our fields have it. That of a time may end like `call_time_us`.
+fn plain(key: &str, ours: &str) -> String {
+    if !OF_OPERATIONS.contains(&ours) {
+        return key.to_ascii_lowercase().replace(['-', '_'], "");
+    }
+    let name = without_time_unit(key).0.replace(['-', '_'], "");
+    let stem = ["timestamp", "time", "ts", "at"].iter().find_map(|ending| name.strip_suffix(ending));
+    stem.unwrap_or(&name).to_owned()
+}
+
+/// The lists of rules that may fit the fields and types in the beginning of a file, in JSON or EDN. The likeliest is first.
+pub(super) fn for_fields(beginning: &str) -> Vec<Vec<String>> {
+    let words = Words::of(beginning);
+    let rules = by_names(&words);
+    let is_flat = !words.has_key("input")
+        && (words.has_key("call") || rules.iter().any(|rule| rule.ends_with("=call")));
+    // Beside the value of its argument, the result of a whole operation is its output, which may have fields again.
+    let as_output = |rule: &String| match rule.strip_suffix("=value") {
+        Some(key) if is_flat && has(RESULTS, &key.to_ascii_lowercase()) => format!("{key}=output"),
+        _ => rule.clone(),
+    };
+    let mut lists = vec![rules.iter().map(as_output).collect(), rules];
+    lists.dedup();
+    lists
+}
+
+fn by_names(words: &Words<'_>) -> Vec<String> {
+    let Words { keys, texts } = words;
+    let has_key = |ours: &str| words.has_key(ours);
     let has_like = |ours: &str| {
         let mut fields = FIELDS.iter().filter(|(own, _)| *own == ours);
-        has_key(ours) || fields.any(|(_, theirs)| keys.iter().any(|key| has(theirs, &plain(key))))
+        has_key(ours) || fields.any(|(_, theirs)| keys.iter().any(|key| has(theirs, &plain(key, ours))))
     };
     let is_of_operations = has_key("input") || OF_OPERATIONS.iter().all(|ours| has_like(ours));
     let foreign = if is_of_operations { &OF_EVENTS[..] } else { &OF_OPERATIONS[..] };
@@ -88,7 +118,7 @@ pub(super) fn for_fields(beginning: &str) -> Vec<String> {
         // The status of an event is not an error.
         let names =
             theirs.split(' ').filter(|name| is_of_operations || ours != "error" || !has(STATUS, name));
-        let candidates = names.flat_map(|name| keys.iter().filter(move |key| plain(key) == name));
+        let candidates = names.flat_map(|name| keys.iter().filter(move |key| plain(key, ours) == name));
         let found: Vec<&str> =
             candidates.copied().filter(|key| !is_present && is_free(key) && !named.contains(key)).collect();
         for key in found.into_iter().take(if ours == "value" { usize::MAX } else { 1 }) {
@@ -119,6 +149,10 @@ struct Words<'t> {
 }
 
 impl Words<'_> {
+    fn has_key(&self, name: &str) -> bool {
+        self.keys.iter().any(|key| key.eq_ignore_ascii_case(name))
+    }
+
     fn of(text: &str) -> Words<'_> {
         let mut words = Words { keys: BTreeSet::new(), texts: BTreeSet::new() };
         let is_json = text.trim_start_matches(['\u{feff}', '[', '{', ' ', '\n', '\r', '\t']).starts_with('"');
@@ -187,18 +221,18 @@ fn synonym(entry: &Entry, f: &str) -> Option<&'static str> {
     })
 }
 
-impl Fit {
-    /// The suggestion as a clause.
-    pub fn clause(&self) -> String {
-        let caution = match self.rules.iter().any(|rule| rule.ends_with("=ignore")) {
-            true => ", if what that ignores does not change the object",
-            false => "",
-        };
-        format!("the model {} would fit with {}{caution}", self.model, flag(&self.rules))
+/// The rules for a history whose `cas` takes `[key from to]`. Its reads may take the bare key.
+pub(super) fn for_keys_in_lists(input: &Input) -> Vec<String> {
+    let history = &input.recording.history;
+    let calls = || history.invocations().map(|call| history.event(call));
+    let mut swaps =
+        calls().filter(|call| has(FUNCTIONS[CAS], &call.f.to_ascii_lowercase().replace('_', "-"))).peekable();
+    let has_triples =
+        swaps.peek().is_some() && swaps.all(|call| matches!(call.value.as_items(), Some([_, _, _])));
+    if !has_triples || !history.keys().is_empty() {
+        return Vec::new();
     }
-}
-
-/// These rules as a flag.
-pub(super) fn flag(rules: &[String]) -> String {
-    format!("--map {}", super::readings::quoted(&rules.join(",")))
+    let with_bare_keys = calls().filter(|call| !call.value.is_nil() && call.value.as_items().is_none());
+    let rules = BTreeSet::from_iter(with_bare_keys.map(|call| format!("{}:value=key", call.f)));
+    ["0=key".to_owned()].into_iter().chain(rules).collect()
 }

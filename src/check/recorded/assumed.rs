@@ -3,7 +3,8 @@
 use super::flags::READS;
 use super::input::Input;
 use super::readings;
-use elenchus_core::event::{Index, Kind};
+use super::statuses::{self, Meaning, Status};
+use elenchus_core::event::Index;
 use elenchus_core::history::History;
 use elenchus_core::value::Value;
 
@@ -69,17 +70,11 @@ fn nil_balance(input: &Input, model: &str) -> Option<String> {
 /// A Go program has its own words for "not found".
 fn read_error(input: &Input) -> Option<String> {
     input.habits.go.as_ref()?;
-    let mut events = input.recording.history.annotated_events();
-    events.find_map(|event| {
-        let error = event.error.filter(|_| event.kind == Kind::Info && READS.contains(&event.f))?;
-        let is_open = !readings::says_absent(error) && !input.mapping.settles_error(event.f, error);
-        is_open.then(|| {
-            let rule = readings::quoted(&readings::rule_of_error(event.f, error, "absent"));
-            let rule = crate::terminal::shortened(&rule).to_string();
-            format!(
-                "warning: a `{}` with an error (event {}) is not checked; if it found nothing, use --map {rule}",
-                event.f, event.index
-            )
-        })
-    })
+    let is_unclear = |status: &Status<'_>| status.meaning == Meaning::Unclear && READS.contains(&status.f);
+    let status = statuses::of(input).into_iter().find(is_unclear)?;
+    let rule = crate::terminal::shortened(&readings::quoted(&status.rule("absent"))).to_string();
+    Some(format!(
+        "warning: a `{}` with an error (event {}) is not checked; if it found nothing, use --map {rule}",
+        status.f, status.event
+    ))
 }

@@ -3,7 +3,7 @@
 use super::input::{self, Input};
 use super::model::{self, Candidate, NoModel};
 use super::readings::{self, Readings};
-use super::{advice, flags, jepsen_store, maelstrom, unused, zero_values};
+use super::{flags, jepsen_store, maelstrom, statuses, suggestions, unused, zero_values};
 use crate::check::job::{Job, Judged, LintMessage};
 use crate::check::process::partial_results;
 use crate::check::{conclude, nodes};
@@ -22,10 +22,11 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
         let what = if input.format == Format::JepsenLog { "the run recorded" } else { "the history has" };
         return Ok(unclear(format!("{what} no operations")));
     }
-    let mut judged = match readings::of(job, input) {
-        Ok(readings) if readings.all.is_empty() => by_one_reading(job, input, budget, has_parent)?,
-        Ok(readings) => by_all_readings(job, input, &readings, budget)?,
-        Err(why) => unclear(why),
+    let mut judged = match (statuses::lost_reads(job, input), readings::of(job, input)) {
+        (Some(how), _) => without_reads(job, input, budget, &how)?,
+        (None, Ok(readings)) if readings.all.is_empty() => by_one_reading(job, input, budget, has_parent)?,
+        (None, Ok(readings)) => by_all_readings(job, input, &readings, budget)?,
+        (None, Err(why)) => unclear(why),
     };
     let unused = input
         .mapping
@@ -33,6 +34,19 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
         .map(|rule| flags::no_effect(&format!("--map {rule}"), "the file has no such name or value"));
     judged.notes.extend(unused);
     Ok(judged)
+}
+
+/// A file whose mapping has left no read cannot pass. Its updates may still show a violation.
+fn without_reads(job: &Job, input: &Input, budget: &Budget, how: &str) -> Result<Judged, String> {
+    let has_one_reading = readings::of(job, input).is_ok_and(|readings| readings.all.is_empty());
+    if has_one_reading {
+        let judged = by_one_reading(job, input, budget, false)?;
+        if Verdict::merge(&judged.verdicts) != Validity::Valid {
+            return Ok(judged);
+        }
+    }
+    let advice = suggestions::for_lost_reads(job, input).unwrap_or_default();
+    Ok(unclear(format!("no read is left to check, since {how}{advice}")))
 }
 
 /// The verdicts on which the readings agree, or else how they differ.
@@ -186,9 +200,7 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
                 let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
                 let path = std::path::Path::new(&job.path).display();
                 let why = format!("{malformed} (as {})", with_article(&name));
-                let fit = advice::for_functions(input, Some(&name));
-                let advice = fit.map(|fit| format!("; {}", fit.clause())).unwrap_or_default();
-                first_error.get_or_insert(format!("{path}: {place}{why}{advice}"));
+                first_error.get_or_insert((format!("{path}: {place}{why}"), name));
             }
         }
     }
@@ -197,7 +209,10 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
             let named = with_model(&name, verdicts);
             Ok(Judged { notes, ..with_lints(input, name, named) })
         }
-        None => Err(refusal.or(first_error).expect("there is a candidate, and none decodes the history")),
+        None => Err(refusal.unwrap_or_else(|| {
+            let (error, name) = first_error.expect("there is a candidate, and none decodes the history");
+            error + &suggestions::for_model(job, input, Some(&name)).unwrap_or_default()
+        })),
     }
 }
 

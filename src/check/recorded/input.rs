@@ -1,7 +1,7 @@
 //! Reads a history: decompresses and parses the file, and selects the requested keys.
 
 use super::flags::{self, no_effect};
-use super::{advice, markers, unused, zero_values};
+use super::{markers, suggestions, unused, zero_values};
 use crate::check::job::{self, Job};
 use crate::check::process::partial_results::ReportedFile;
 use crate::files::file;
@@ -24,6 +24,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The first bytes of compressed files.
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
@@ -76,6 +77,8 @@ pub struct Input {
     /// The user's mapping, which the history has been translated with.
     pub mapping: Mapping,
     pub habits: Habits,
+    /// The first bytes of the file, with which suggestions are tried. `None` while one is tried.
+    pub(super) beginning: Option<Arc<[u8]>>,
     /// An indeterminate update without a key, in a file whose keys are in the completions.
     keyless: Option<Index>,
 }
@@ -104,12 +107,11 @@ pub fn read(job: &Job) -> Result<Input, String> {
         Unparsed::Options(why) => why,
         Unparsed::File(HistoryError::Io(e)) => format!("{context}: {e}"),
         Unparsed::File(HistoryError::Text(e)) => {
-            let advice = suggested_rules(job, &beginning)
-                .map(|rules| format!("; it may fit with {}", advice::flag(&rules)));
+            let advice = suggestions::for_refused_file(job, &beginning);
             format!("{}: {e}{}", path.display(), advice.unwrap_or_default())
         }
     })?;
-    of_events(job, file)
+    Ok(Input { beginning: Some(beginning.into()), ..of_events(job, file)? })
 }
 
 /// Why a file was not parsed.
@@ -142,8 +144,17 @@ fn of_events(job: &Job, (file, mapping): (ForeignFile, Mapping)) -> Result<Input
         .unwrap_or(Habits { has_unknown_reads: matches!(format, Format::Edn | Format::EdnLines), go });
     habits.settle_absence(&mapping);
     let notes = recording.torn.iter().chain(&recording.complaints).cloned().collect();
-    let mut input =
-        Input { format, sessions: None, recording, notes, whole: true, mapping, habits, keyless: None };
+    let mut input = Input {
+        format,
+        sessions: None,
+        recording,
+        notes,
+        whole: true,
+        mapping,
+        habits,
+        beginning: None,
+        keyless: None,
+    };
     input.rename_guessed_append()?;
     input.translate(job)?;
     input.notes.extend(markers::notes(&input.recording.history));
@@ -154,33 +165,18 @@ fn of_events(job: &Job, (file, mapping): (ForeignFile, Mapping)) -> Result<Input
     Ok(input)
 }
 
-/// The rules, in addition to the user's, with which a file that begins like this may be read and have a model.
-fn suggested_rules(job: &Job, beginning: &[u8]) -> Option<Vec<String>> {
-    let text = format::encoding::decode(beginning).map_or_else(|_| beginning.to_vec(), |text| text.to_vec());
-    let is_new = |rule: &String| {
-        let theirs = rule.split_inclusive('=').next().unwrap_or_default().to_ascii_lowercase();
-        !job.map
-            .iter()
-            .flat_map(|list| list.split(','))
-            .any(|own| own.trim().to_ascii_lowercase().starts_with(&theirs))
-    };
-    let mut rules = advice::for_fields(&String::from_utf8_lossy(&text));
-    rules.retain(is_new);
-    if rules.is_empty() {
-        return None;
-    }
-    let job = Job { map: [&job.map[..], &rules].concat(), keys: Vec::new(), ..job.clone() };
-    // Standard input cannot be read again, so its beginning must do.
+/// Reads the file with the rules of a suggestion. Of standard input, only the `beginning` is left for that.
+pub(super) fn read_again(job: &Job, beginning: &[u8]) -> Option<Input> {
     let path = Path::new(&job.path);
-    let whole = text_size(path).and_then(|_| unpacked(path).ok());
-    let file = match whole {
-        Some((mut source, _)) => parse(&job, &mut source),
-        None => parse(&job, &mut &beginning[..]),
+    let file = match can_be_read_again(path) {
+        true => parse(job, &mut unpacked(path).ok()?.0),
+        false => parse(job, &mut &beginning[..]),
     };
-    let input = file.ok().and_then(|file| of_events(&job, file).ok());
-    let fit = input.and_then(|input| advice::for_functions(&input, job.model.as_deref()));
-    rules.extend(fit.into_iter().flat_map(|fit| fit.rules));
-    Some(rules)
+    of_events(job, file.ok()?).ok()
+}
+
+pub(super) fn can_be_read_again(path: &Path) -> bool {
+    path != Path::new("-") && path.is_file()
 }
 
 fn keyless_update(history: &History) -> Option<Index> {
@@ -215,6 +211,7 @@ fn of_sessions(job: &Job, format: SessionFormat, text: &[u8]) -> Result<Input, S
         whole: false,
         mapping: Mapping::default(),
         habits: Habits::default(),
+        beginning: None,
         keyless: None,
     })
 }
@@ -338,6 +335,7 @@ impl Input {
             notes: Vec::new(),
             mapping: self.mapping.clone(),
             habits: self.habits.clone(),
+            beginning: self.beginning.clone(),
             ..*self
         }
     }

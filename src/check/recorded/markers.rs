@@ -16,6 +16,11 @@ fn replaced<'h>(history: &'h History, note: &'static str) -> impl Iterator<Item 
     history.nemesis_events().filter(is_note).filter_map(|event| Some((event.index, event.value.as_text()?)))
 }
 
+/// The events that a rule has left out, each with its function.
+pub(super) fn ignored(history: &History) -> impl Iterator<Item = (Index, &str)> {
+    replaced(history, IGNORED_EVENT)
+}
+
 /// Says which events were left out.
 pub(super) fn notes(history: &History) -> Vec<String> {
     let kinds = [

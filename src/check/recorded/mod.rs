@@ -11,7 +11,8 @@
 //! | `markers` | reports the events that are no operations, and finds final reads |
 //! | `zero_values` | finds the value with which a Go program says that it found nothing |
 //! | `readings` | lists the ways to read a file that leaves something open |
-//! | `advice` | suggests the mapping that a refused history needs |
+//! | `statuses` | finds the errors that may be answers, and a mapping that leaves no read |
+//! | `advice`, `suggestions` | guess the mapping that a history needs, and try it |
 //! | `model` | lists the models that fit |
 //! | `decide` | runs their checkers, and decides which result counts |
 //! | `unused` | reports the fields and values that no checker has looked at |
@@ -34,6 +35,8 @@ pub(super) mod page;
 mod readings;
 pub(super) mod saved_options;
 pub(super) mod small_file;
+mod statuses;
+mod suggestions;
 #[cfg(test)]
 mod tests;
 mod unused;

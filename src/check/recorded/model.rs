@@ -1,7 +1,7 @@
 //! Chooses the model that a history is checked by.
 
 use super::input::Input;
-use super::{advice, brokers, maelstrom};
+use super::{brokers, maelstrom, suggestions};
 use crate::check::extra_models;
 use crate::check::job::{FailedCas, Job, NilReading};
 use crate::files::text_file;
@@ -22,7 +22,7 @@ use elenchus_checkers::stored_values::StoredValues;
 use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, UNTESTED};
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, StepFunction};
-use elenchus_core::mapping::Mapping;
+use elenchus_core::mapping::{Mapping, ResultMeaning};
 use elenchus_core::value::Value;
 use elenchus_workloads::broker_files;
 use elenchus_workloads::custom::OWN_MODELS;
@@ -58,7 +58,10 @@ pub enum NoModel {
 /// every function of the history. The caller must find out which of them can decode it.
 pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     let mut candidates = fitting(job, input)?;
-    if let Some((f, meaning)) = input.mapping.results().first()
+    let is_program = job.model_program().is_some();
+    let needs_model =
+        |(_, meaning): &&(String, ResultMeaning)| !is_program || *meaning != ResultMeaning::Ignored;
+    if let Some((f, meaning)) = input.mapping.results().iter().find(needs_model)
         && let Some(other) = candidates.iter().find(|candidate| !takes_meanings(job, &candidate.name))
     {
         let rule = meaning.rule(f);
@@ -100,7 +103,7 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         return match (catalogue::named(name), maelstrom::challenge(name)) {
             (Some(entry), _) => Ok(vec![make(entry)?]),
             (None, Some(challenge)) => Ok(vec![maelstrom::candidate(job, challenge, input)?]),
-            (None, None) => Ok(vec![without_entry(job, name, &choices)?]),
+            (None, None) => Ok(vec![without_entry(job, name, &choices, &input.mapping)?]),
         };
     }
     let functions = input.functions();
@@ -139,7 +142,7 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     entries.retain(|entry| seen.insert(entry.checker as usize));
     if entries.is_empty() {
         let functions: Vec<&str> = functions.into_iter().collect();
-        let fit = advice::for_functions(input, None).map(|fit| format!("; {}", fit.clause()));
+        let fit = suggestions::for_model(job, input, None);
         return Err(NoModel::Unclear(format!(
             "no model supports all of its operations ({}){}; `elenchus list models` shows the built-in ones; \
              {OWN_MODELS}, and pass it to --model",
@@ -357,7 +360,7 @@ fn registers(entries: Vec<&Entry>) -> Result<Vec<&Entry>, NoModel> {
 }
 
 /// A model that is not in the catalogue: the user's program, a table of transitions, or one that this program added.
-fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, NoModel> {
+fn without_entry(job: &Job, name: &str, choices: &Choices, mapping: &Mapping) -> Result<Candidate, NoModel> {
     if !job.conditions.iter().all(|name| is_linearizability(name)) {
         registers(Vec::new())?;
     }
@@ -367,7 +370,8 @@ fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, 
             if job.initial.is_some() {
                 return Err(NoModel::Wrong("--initial: a model program has its own initial state".into()));
             }
-            Box::new(ProgramModel::new(Arc::new(Program::at(Path::new(name))), choices.subject, Vec::new()))
+            let program = Arc::new(Program::at(Path::new(name)));
+            Box::new(ProgramModel::new(program, choices.subject, Vec::new()).with_mapping(mapping))
         }
         None if is_model_file(name) => {
             let mut table = table(name).map_err(NoModel::Wrong)?;

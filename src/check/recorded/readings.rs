@@ -4,10 +4,11 @@
 
 use super::flags::READS;
 use super::input::Input;
+use super::statuses::{self, Meaning, Status};
 use crate::check::job::{Job, NilReading};
 use elenchus_core::access::Access;
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::history::{EventRef, History};
+use elenchus_core::history::History;
 use elenchus_core::mapping::Mapping;
 use elenchus_core::value::Value;
 use std::collections::BTreeSet;
@@ -85,7 +86,7 @@ pub(super) fn of(job: &Job, input: &Input) -> Result<Readings, String> {
     let mut questions = Vec::new();
     if is_built_in && input.sessions.is_none() {
         questions.extend(refusals(input));
-        questions.extend(errors_of_absence(input));
+        questions.extend(statuses_of_reads(input));
         questions.extend(number_two(input));
         questions.extend(nil_reads(job, input));
     }
@@ -152,41 +153,22 @@ fn refusals(input: &Input) -> Vec<Question> {
     functions.into_iter().filter(|f| !input.mapping.settles_refusals(f)).filter_map(question).collect()
 }
 
-/// Whether an error resembles "not found".
-pub(super) fn says_absent(error: &Value) -> bool {
-    const PHRASES: [&str; 9] =
-        ["notfound", "nokey", "nosuchkey", "notexist", "empty", "norows", "missing", "keyerror", "redisnil"];
-    let text = error.as_text().map_or_else(|| error.to_string(), str::to_ascii_lowercase);
-    let letters: String = text.chars().filter(char::is_ascii_alphabetic).collect();
-    text == "404" || PHRASES.iter().any(|phrase| letters.contains(phrase))
-}
-
-/// The rule that gives an error of a function this meaning.
-pub(super) fn rule_of_error(f: &str, error: &Value, meaning: &str) -> String {
-    let bare = error.as_text().filter(|text| text.chars().all(|c| c.is_ascii_alphabetic()));
-    let written = bare.map_or_else(|| error.to_string(), str::to_owned);
-    format!("{f}:{written}={meaning}")
-}
-
-/// In Go, a read that finds nothing often returns an error, which otherwise makes an operation indeterminate.
-fn errors_of_absence(input: &Input) -> Vec<Question> {
-    let is_of_read = |event: &EventRef<'_>| event.kind == Kind::Info && READS.contains(&event.f);
-    let reads = input
-        .recording
-        .history
-        .annotated_events()
-        .filter(|event| input.habits.go.is_some() && is_of_read(event));
-    let errors: BTreeSet<(&str, &Value)> = reads.filter_map(|event| Some((event.f, event.error?))).collect();
-    let open =
-        errors.into_iter().filter(|(f, error)| says_absent(error) && !input.mapping.settles_error(f, error));
-    let question = |(f, error): (&str, &Value)| Question {
-        subject: format!("what the error {error} of `{f}` means"),
-        answers: ["absent", "indeterminate"]
-            .map(|word| Reading::of_rule(rule_of_error(f, error, word)))
-            .into(),
-        is_nested: true,
+/// A read that has found a value, or found nothing, may say so with a status that otherwise makes it indeterminate.
+fn statuses_of_reads(input: &Input) -> Vec<Question> {
+    let question = |status: Status<'_>| {
+        let answer = match status.meaning {
+            _ if !statuses::is_read(status.f) => return None,
+            Meaning::Success => "ok",
+            Meaning::Absence | Meaning::PerhapsAbsence if input.habits.go.is_some() => "absent",
+            _ => return None,
+        };
+        Some(Question {
+            subject: format!("what the error {} of `{}` means", status.error, status.f),
+            answers: [answer, "indeterminate"].map(|word| Reading::of_rule(status.rule(word))).into(),
+            is_nested: true,
+        })
     };
-    open.map(question).collect()
+    statuses::of(input).into_iter().filter_map(question).collect()
 }
 
 /// Function 2 is an append in the MIT labs, and a delete in many other programs. Only an append needs an argument.

@@ -161,6 +161,102 @@ fn the_status_of_an_operation_is_part_of_the_suggestion() {
     expect(&store, &flat("success"), &flag, 1, "");
 }
 
+/// Records of whole operations, one after the other, from lines such as `get 'b' found`.
+fn with_statuses(lines: &str) -> String {
+    let record = |(line, at): (&str, u32)| {
+        let [op, value, status] = Vec::from_iter(line.split_whitespace())[..] else { panic!("{line}") };
+        format!("{{'op':'{op}','key':'x','value':{value},'status':'{status}','start':{at}0,'end':{at}5}}\n")
+    };
+    lines.split(';').zip(1..).map(record).collect::<String>().replace('\'', "\"")
+}
+
+#[test]
+fn a_mapping_that_leaves_no_read_is_unknown() {
+    let store = Store::new("no-read");
+    let rules = "--map start=call,end=return,status=error";
+    let history = |last: &str| with_statuses(&format!("put 'a' ok; put 'b' ok; {last}"));
+    expect(&store, &history("get 'b' served"), rules, 2, "--map served=ok");
+    expect(&store, &history("get 'b' timeout"), rules, 2, "no read is left");
+    expect(&store, &history("get 'b' ok"), &format!("{rules},get=ignore"), 2, "`get` is ignored");
+    let emptied = edn("0 write 1; 0 write 2; 0 read nil → {:seen 1}");
+    expect(&store, &emptied, "--map seen=ignore", 2, "no `read` has a result");
+    // One read that is left must not hide the others.
+    expect_either(&store, &history("get 'b' ok; get 'a' served"), rules);
+    expect(&store, &history("get 'b' ok; get 'b' served; get 'z' timeout"), rules, 0, "");
+    expect(
+        &store,
+        &edn("0 acquire nil; 0 get-holder nil → 0; 0 release nil"),
+        "--map get-holder=ignore",
+        0,
+        "",
+    );
+}
+
+fn expect_either(store: &Store, text: &str, flags: &str) {
+    let printed = expect(store, text, flags, 2, "the verdict depends on");
+    expect(store, text, &format!("{flags} {}", flag_after(&printed, "invalid with ")), 1, "stale read");
+}
+
+#[test]
+fn a_suggestion_checks_every_read_and_invents_no_violation() {
+    let store = Store::new("tried");
+    let statuses =
+        |last: &str| with_statuses(&format!("get null miss; put 'a' stored; put 'b' stored; get {last} hit"));
+    let tagged = |last: &str| {
+        let records =
+            [("get", "null", "'nil'".into()), ("set", "'a'", "'ok'".into()), ("set", "'b'", "'ok'".into())];
+        let record = |((op, value, result), at): ((&str, &str, String), u32)| {
+            format!(
+                "{{'op':'{op}','value':{value},'beginMs':{at}0,'endMs':{at}5,'result':{{'type':{result}}}}}"
+            )
+        };
+        let records = records.into_iter().chain([("get", "null", format!("'value','value':{last}"))]);
+        let records = Vec::from_iter(records.zip(1..).map(record)).join(",\n");
+        format!("{{'run':{{'name':'n','nodes':[{{'id':1}}]}},'history':[{records}]}}").replace('\'', "\"")
+    };
+    let triples =
+        |last: &str| edn(&format!("0 write [7 'a']; 0 cas [7 'a' 'b']; 0 write [8 'c']; 0 read 7 → {last}"));
+    let files: [&dyn Fn(&str) -> String; 3] = [&statuses, &tagged, &triples];
+    for file in files {
+        let flag = flag_after(&expect(&store, &file("'a'"), "", 254, ""), "fit with ");
+        expect(&store, &file("'a'"), &flag, 1, "stale read");
+        expect(&store, &file("'b'"), &flag, 0, "");
+    }
+    let flags = "--map beginMs=call,endMs=return,set=put,result=output,get:value=ok,nil=absent";
+    expect(&store, &tagged("'a'"), flags, 1, "5 ms after");
+
+    let printed = expect(&store, &edn("0 set 1; 0 double nil; 0 get nil → 2"), "", 2, "no model");
+    assert!(!printed.contains("=ignore"), "{printed}");
+    let printed = expect(&store, &statuses("'b'").replace(":10,", ":\"noon\","), "", 254, "mapping.md");
+    assert!(!printed.contains("fit with"), "{printed}");
+}
+
+#[test]
+fn a_history_may_be_inside_an_object() {
+    let store = Store::new("wrapped");
+    let events = |read: u32| {
+        let write =
+            "{'process':0,'type':'invoke','f':'write','value':1},{'process':0,'type':'ok','f':'write'},";
+        let read = format!(
+            "{{'process':0,'type':'invoke','f':'read'}},{{'process':0,'type':'ok','f':'read','value':{read}}}"
+        );
+        // A long file is read in blocks.
+        format!("[{}{read}]", write.repeat(4_000)).replace('\'', "\"")
+    };
+    expect(&store, &format!("{{\"seed\":1,\"log\":{}}}", events(1)), "", 0, "the array \"log\"");
+    expect(&store, &format!("{{\"seed\":1,\"log\":{}}}", events(2)), "", 1, "");
+    expect(&store, &format!("{{\"a\":{},\"b\":{}}}", events(1), events(2)), "", 254, "may be the history");
+}
+
+#[test]
+fn an_excerpt_is_not_told_to_ignore_its_operations() {
+    let store = Store::new("excerpt");
+    for first in ["1 ok read 3", "1 ok dequeue nil", "1 ok withdraw 3"] {
+        let printed = expect(&store, &edn(&format!("{first}; 0 write 4")), "", 254, "an excerpt");
+        assert!(!printed.contains("=ignore"), "{printed}");
+    }
+}
+
 #[test]
 fn a_report_takes_the_rules_that_its_verdict_names_and_keeps_them() {
     let store = Store::new("report-rules");

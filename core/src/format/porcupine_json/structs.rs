@@ -35,6 +35,22 @@ pub(super) struct End {
     pub may_be_unset: bool,
 }
 
+impl End {
+    /// The time of a return that never came.
+    pub const NEVER: i64 = i64::MAX;
+
+    /// The end of an operation that never returned, if the user's model can get something from its output.
+    pub fn of_partial_result(output: Value) -> Option<End> {
+        (!output.is_nil()).then_some(End {
+            at: End::NEVER,
+            kind: Kind::Info,
+            output,
+            error: None,
+            may_be_unset: false,
+        })
+    }
+}
+
 /// Decodes the structs of one file.
 pub(super) struct Decoder<'m> {
     pub mapping: &'m Mapping,
@@ -72,8 +88,12 @@ impl<'m> Decoder<'m> {
     }
 
     /// Our name of a field, in lower case.
-    pub fn field(&self, f: Option<&str>, name: &Value) -> String {
-        self.mapping.field(f, name.as_text().unwrap_or_default()).to_ascii_lowercase()
+    pub fn field(&self, f: Option<&str>, name: &Value, content: &Value) -> String {
+        self.mapping.field(f, name.as_text().unwrap_or_default(), content).to_ascii_lowercase()
+    }
+
+    fn names_function(&self, (name, content): &(Value, Value)) -> bool {
+        matches!(&*self.field(None, name, content), "f" | "op")
     }
 
     /// Decodes an input. The names of its fields may be in upper or lower case.
@@ -83,7 +103,7 @@ impl<'m> Decoder<'m> {
         if fields.is_empty() {
             return Err(format!("{EXPECTED}, but this one is empty: {UNEXPORTED}"));
         }
-        let mut functions = fields.iter().filter(|(name, _)| matches!(&*self.field(None, name), "f" | "op"));
+        let mut functions = fields.iter().filter(|field| self.names_function(field));
         let function = match (functions.next(), functions.next()) {
             (Some((_, function)), None) => function,
             (_, Some((name, _))) => return Err(format!("duplicate input key {name}")),
@@ -92,7 +112,7 @@ impl<'m> Decoder<'m> {
         let f = self.function(function)?;
         let mut known: [Option<Value>; INPUT_FIELDS.len()] = Default::default();
         for (name, content) in fields {
-            let ours = self.field(Some(&f), &name);
+            let ours = self.field(Some(&f), &name, &content);
             if matches!(&*ours, "op" | IGNORED) || self.mapping.ignores(&f) {
                 continue;
             }
@@ -148,7 +168,7 @@ impl<'m> Decoder<'m> {
             Value::Map(fields) => &fields[..],
             _ => &[],
         };
-        let function = fields.iter().find(|(name, _)| matches!(&*self.field(None, name), "f" | "op"));
+        let function = fields.iter().find(|field| self.names_function(field));
         Ok(match function {
             Some((_, function)) => {
                 self.name(&function.as_text().map_or_else(|| function.to_string(), str::to_owned))
@@ -192,14 +212,15 @@ impl<'m> Decoder<'m> {
             Value::Nil if f == "cas" => [].into(),
             output => return Ok(End { output, ..end }),
         };
-        if fields.is_empty() && Access::of(f, &input.value, None) == Access::Read {
+        let is_read = Access::of(f, &input.value, None) == Access::Read;
+        if fields.is_empty() && is_read {
             self.habits.has_empty_read = true;
         }
         let mut saw = None;
         let mut exists = None;
         let mut is_ok = false;
         for (name, content) in fields {
-            match (&*self.field(Some(&input.f), &name), content) {
+            match (&*self.field(Some(&input.f), &name, &content), content) {
                 ("ok", Value::Bool(true)) if f == "contains" && end.output.is_nil() => is_ok = true,
                 (IGNORED, _) | ("ok", Value::Bool(true)) | ("unknown", Value::Bool(false)) => {}
                 ("value", value) if end.output.is_nil() || is_zero(&end.output) => end.output = value,
@@ -245,6 +266,9 @@ impl<'m> Decoder<'m> {
                 end.output = input.value.clone();
                 end.error = Some(Value::vector([Value::str("refused")].into_iter().chain(saw)));
             }
+            // The status may yet turn out to mean success, and the user's model gets any partial result.
+            Kind::Info
+                if !end.output.is_nil() && (mapping.keeps_structs || input.value.is_nil() || is_read) => {}
             Kind::Info => end.output = input.value.clone(),
             _ if f == "cas" => {
                 // The result false says that the cas did not succeed after all.
@@ -289,7 +313,7 @@ fn decode_versioned(at: i64, input: &Input, output: &Value, mapping: &Mapping) -
         let is_meant = |ours: &str| ours.eq_ignore_ascii_case(name) || (name, ours) == ("err", "error");
         let found = fields
             .iter()
-            .find(|(key, _)| key.as_text().is_some_and(|key| is_meant(mapping.field(None, key))));
+            .find(|(key, value)| key.as_text().is_some_and(|key| is_meant(mapping.field(None, key, value))));
         found.map(|(_, value)| value.clone()).filter(|_| fields.len() <= 3).ok_or_else(expected)
     };
     let (error, absent) = (field("err")?, Value::vector([Value::Nil, Value::Int(0)]));
