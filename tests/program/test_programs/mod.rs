@@ -2,8 +2,10 @@
 
 mod live_checks;
 mod models;
+mod porcupine;
 mod trials;
 mod twins;
+mod unchecked;
 
 use crate::common::Store;
 use serde_json::{Value, json};

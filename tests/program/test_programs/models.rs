@@ -179,7 +179,8 @@ fn a_step_may_return_several_states() {
     }
     let body = "return elenchus.AnyOf([state, state + argument]) if f == 'add' else state if result == state else None";
     for (read, code) in [(0, 0), (2, 0), (3, 0), (4, 1)] {
-        expect(&project("any-of", &model("0", body), &additions("ok", read)), CHECK, code, &[]);
+        let store = project("any-of", &model("0", body), &additions("ok", read));
+        expect(&store, &format!("{CHECK} --map add:result=ignore"), code, &[]);
     }
 }
 

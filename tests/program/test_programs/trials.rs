@@ -62,7 +62,8 @@ fn starter_works(language: &str, tool: &str) {
         let until_found = SHORT.replace("2s", "2m");
         expect(&store, &format!("{until_found} --variant {defect} --fail-fast"), 1, &["--fail-fast ended"]);
         let verdicts = Verdicts::of(&store.latest());
-        let anomaly = verdicts.expect_anomaly("linearizability", "nonlinearizable");
+        let anomaly = &verdicts.expect("linearizability", "invalid")["anomalies"][0];
+        assert!(anomaly["class"].as_str().is_some_and(|class| class.ends_with("-result")), "{anomaly}");
         assert!(anomaly["operations"].as_array().is_some_and(|shown| shown.len() <= 7), "{anomaly}");
     }
 }
@@ -93,6 +94,21 @@ fn gate_only_a_trial_with_the_final_operations_of_a_generator_can_be_shrunk() {
     let said = expect(&store, "shrink latest --out shrunk --run-checkers", 0, &["cause: "]);
     assert!(!said.contains("differ"), "{said}");
     expect(&store, "test shrunk/shrunk.toml --store . --test-count 10", 1, &[]);
+}
+
+#[test]
+fn accepting_one_bug_leaves_the_model_checking_the_others() {
+    let Some(store) = starter("python", "python3") else { return };
+    let _turn = turn();
+    let lists = "--accept linearizability/stale-list-result --accept linearizability/impossible-list-result";
+    let stale = format!("{SHORT} --variant stale-list {lists}");
+    expect(&store, &stale, 0, &["which the campaign accepts"]);
+    // Every key has a stale list long before this result.
+    let reply = "reply = json.load(response)
+        self.count = getattr(self, 'count', 0) + 1
+        return 'lost' if reply == 'cancelled' and self.count > 10 else reply";
+    replace(&store, "seats.py", "return json.load(response)", reply);
+    expect(&store, &stale.replace("2s", "6s"), 1, &["impossible cancel result"]);
 }
 
 #[test]
