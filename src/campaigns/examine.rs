@@ -124,6 +124,7 @@ pub(super) fn examine_watched(
     {
         message!("elenchus: {}: cannot build the report: {e}", folder.display());
     }
+    crate::run::redact::data(folder);
     row.ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
     row
 }

@@ -37,7 +37,7 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
         record: Redaction::read(folder).unwrap_or_default(),
     };
     let mut has_failed = false;
-    let mut paths = text_files(folder);
+    let mut paths = files_in(folder, &SEARCHED);
     paths.retain(|path| !secrets.is_empty() || is_log(path));
     for path in paths {
         if let Err(error) = redactor.file(folder, &path) {
@@ -57,20 +57,40 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
     }
 }
 
+/// Redacts the nodes' data that a trial keeps, if its command line has a secret. A mask can spoil a checksum, so this
+/// must follow the checks, and other data stays as the nodes left it.
+pub(crate) fn data(folder: &Path) {
+    if secrets::withheld_variables().is_empty() {
+        return;
+    }
+    let secrets = secrets::known();
+    let mut redactor = Redactor {
+        secrets: &secrets,
+        patterns: Vec::new(),
+        expected_exits: Vec::new(),
+        record: Redaction::default(),
+    };
+    for path in files_in(folder, &[file::DATA]).into_iter().filter(|path| path.starts_with(file::DATA)) {
+        if let Err(error) = redactor.file(folder, &path) {
+            message!("elenchus: cannot remove the secrets from {}: {error}", folder.join(path).display());
+        }
+    }
+}
+
 /// Whether other programs have written this file, which is relative to the trial's directory.
 fn is_log(path: &Path) -> bool {
     path.starts_with(file::LOGS) || path.extension().is_some_and(|extension| extension == "log")
 }
 
-/// The regular files to redact, relative to the trial's directory. Links could lead anywhere.
-fn text_files(folder: &Path) -> Vec<PathBuf> {
+/// The regular files to redact in a trial's directory and these below it, relative to the former. Links could lead anywhere.
+fn files_in(folder: &Path, searched: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(directory) = pending.pop() {
         for entry in folder.join(&directory).read_dir().into_iter().flatten().flatten() {
             let path = directory.join(entry.file_name());
             let Ok(kind) = entry.file_type() else { continue };
-            if kind.is_dir() && SEARCHED.iter().any(|name| path.starts_with(name)) {
+            if kind.is_dir() && searched.iter().any(|name| path.starts_with(name)) {
                 pending.push(path);
             } else if kind.is_file() && !KEPT.iter().any(|name| path == Path::new(name)) {
                 found.push(path);

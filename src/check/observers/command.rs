@@ -7,6 +7,7 @@ use crate::plan::TrialSpec;
 use crate::terminal::shortened;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, Phase};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::figure;
@@ -67,8 +68,8 @@ impl CommandVerdict {
             Vec::from_iter(faults.iter().filter(|it| it.is_requested && it.overlaps(first) && it.span.hit()));
         if first.has_failed() && !own_faults.is_empty() && !has_refusal {
             let sentence = format!(
-                "`{}` {}, with the faults that it requested: {}",
-                self.command,
+                "{} {}, with the faults that it requested: {}",
+                code(&self.command),
                 first.failure(),
                 list(&own_faults)
             );
@@ -76,8 +77,8 @@ impl CommandVerdict {
         }
         if first.has_failed() {
             return unknown(format!(
-                "`{}` must first pass without faults, but it {}",
-                self.command,
+                "{} must first pass without faults, but it {}",
+                code(&self.command),
                 first.failure_with_output()
             ));
         }
@@ -99,7 +100,7 @@ impl CommandVerdict {
             return Verdict::new(
                 COMMAND,
                 Validity::Valid,
-                format!("`{}` passed in {}", self.command, first.seconds()),
+                format!("{} passed in {}", code(&self.command), first.seconds()),
             );
         }
         let verdict = self.after_healing(runs, &drawn);
@@ -120,8 +121,8 @@ impl CommandVerdict {
             [last] if !last.has_failed() => {
                 let failed = under_faults.iter().filter(|run| run.has_failed()).count();
                 let why = format!(
-                    "`{}` passed before the faults and after healing; {failed} of {} runs in between failed",
-                    self.command,
+                    "{} passed before the faults and after healing; {failed} of {} runs in between failed",
+                    code(&self.command),
                     under_faults.len()
                 );
                 Verdict::new(COMMAND, Validity::Valid, why)
@@ -135,8 +136,8 @@ impl CommandVerdict {
                 let last_pass = runs.iter().rposition(|run| !run.has_failed()).unwrap_or_default();
                 let first_failure = &runs[last_pass + 1];
                 let sentence = format!(
-                    "`{}` {}, and again when it was repeated; it has not passed since run {}, and first failed {}",
-                    self.command,
+                    "{} {}, and again when it was repeated; it has not passed since run {}, and first failed {}",
+                    code(&self.command),
                     first.failure_with_output(),
                     runs[last_pass].details.number,
                     circumstances(first_failure, faults)
@@ -187,7 +188,7 @@ impl Run {
     fn failure_with_output(&self) -> String {
         match self.details.last_lines.lines().next_back() {
             Some(last) if self.details.failed_tests.is_empty() => {
-                format!("{} (its output ends with `{}`)", self.failure(), one_line(last, QUOTED_MAX))
+                format!("{} (its output ends with {})", self.failure(), code(&one_line(last, QUOTED_MAX)))
             }
             _ => self.failure(),
         }

@@ -268,6 +268,18 @@ pub(super) fn one(
     style: Style<'_>,
 ) -> (Exit, Option<String>) {
     let _running = Running::hold(folder);
+    let ended = run_and_check(registry, trial, folder, store, style);
+    crate::run::redact::data(folder);
+    ended
+}
+
+fn run_and_check(
+    registry: &Registry,
+    trial: &TrialSpec,
+    folder: &Path,
+    store: &StoreArgs,
+    style: Style<'_>,
+) -> (Exit, Option<String>) {
     let is_text = matches!(style, Style::Text { .. });
     if is_text {
         show::print_plan(trial, folder);

@@ -46,6 +46,14 @@ fn the_command_gets_a_secret_of_the_command_line_and_no_file_does() {
 }
 
 #[test]
+fn the_data_that_a_failed_trial_keeps_has_no_secret_of_the_command_line() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    project.test(&format!("--set 'cluster.files.conf=password={SECRET}'"), "exit 1").expect(2, &[]);
+    assert!(project.store.latest().join("data/n1/conf").is_file());
+    assert_eq!(files_with(SECRET, &project.store.0), Vec::<PathBuf>::new());
+}
+
+#[test]
 fn the_exports_of_up_show_no_secret_and_can_be_pasted() {
     let Some(project) = Project::new(User::Myself) else { return };
     project.write("campaign.toml", &format!("{CAMPAIGN}LOGIN_URL = 'jobs://me:{SECRET}@{{ip}}'\n"));
