@@ -21,7 +21,7 @@ struct Release {
     names_build: bool,
 }
 
-const RELEASES: [Release; 5] = [
+const RELEASES: [Release; 6] = [
     Release {
         commit: "baa6c8e",
         trials: &[
@@ -89,6 +89,13 @@ const RELEASES: [Release; 5] = [
             ("panic", 1),
             ("sim-invalid", 1),
         ],
+        count: 3,
+        flags: "",
+        names_build: true,
+    },
+    Release {
+        commit: "42bf5a9",
+        trials: &[("call-fault", 1), ("command", 0), ("sim-invalid", 1)],
         count: 3,
         flags: "",
         names_build: true,
@@ -273,4 +280,11 @@ fn a_stored_hunt_is_merged_with_a_shard_of_this_version() {
         assert!(said.contains(&format!("trials: {trials} valid")), "{said}");
         assert!(said.contains(&format!("by {version}")), "{said}");
     }
+}
+
+#[test]
+fn a_stored_sweep_keeps_its_table() {
+    let (code, said) = unpack("42bf5a9").run("merge store/sweep/hunt-1");
+    assert_eq!(code, Some(0), "{said}");
+    assert!(said.contains("command: PING") && said.contains("trials: 9 valid"), "{said}");
 }
