@@ -139,7 +139,8 @@ fn small_history(seed: u64) -> Vec<Recorded> {
 
 fn verdict(operations: &[Recorded]) -> Verdict {
     let checker = ProgramModel::new(Arc::new(DialProgram::default()), Subject::History, Vec::new());
-    checker.verdict(operations, &Budget::unlimited()).unwrap()
+    let ignored = Mapping::parse(&["write:result=ignore,drift:result=ignore"]).unwrap();
+    checker.with_mapping(&ignored).verdict(operations, &Budget::unlimited()).unwrap()
 }
 
 #[test]
