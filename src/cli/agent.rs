@@ -74,6 +74,11 @@ pub enum AgentCommand {
     Sidecar,
     /// Serve the data directories of the containers of a trial
     Disks,
+    /// Copy the mounted directories and volumes for a trial
+    Copy {
+        /// A directory to create afterwards
+        missing: Vec<PathBuf>,
+    },
     /// Keep the ephemeral container of a pod's sidecar alive
     Pod {
         /// Be that sidecar instead, until there is no message for this long
@@ -190,6 +195,7 @@ pub fn run(command: AgentCommand) -> Ended {
         AgentCommand::Survey => agent::survey::serve().map_err(broken)?,
         AgentCommand::Sidecar => sidecar::serve().map_err(broken)?,
         AgentCommand::Disks => sidecar::disks::serve().map_err(broken)?,
+        AgentCommand::Copy { missing } => sidecar::copy::run(&missing).map_err(broken)?,
         AgentCommand::Pod { lease: None } => sidecar::pod::keep().map_err(broken)?,
         AgentCommand::Pod { lease: Some(lease) } => sidecar::pod::serve(lease.0).map_err(broken)?,
         AgentCommand::Processes { container } => sidecar::target::serve(&container).map_err(broken)?,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `context`, `engine`, `stream` | which engine is meant; a client of its API; the framing of a container's output |
 //! | `project`, `container` | what a trial has created, and its removal; one container |
+//! | `copies` | gives a project copies of the user's directories and volumes |
 //! | `addresses` | gives each container an address that it keeps when it restarts |
 //! | `machines`, `cluster`, `node`, `limits` | injects faults |
 //! | `recipe`, `launcher`, `logs` | replaces the container of a node; puts this program before its entry point; keeps its output |
@@ -19,6 +20,7 @@ mod cluster;
 mod container;
 mod contents;
 mod context;
+mod copies;
 mod disks;
 mod engine;
 mod exec;
@@ -43,6 +45,7 @@ pub use addresses::own_address_towards;
 pub use container::Container;
 pub use contents::Image;
 pub use context::selected_host;
+pub use copies::{Copies, Originals};
 pub use engine::{Engine, Refusal};
 pub use exec::NOT_RUNNING;
 pub use instance::Instance;

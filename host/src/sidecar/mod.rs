@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `server` | the sidecar itself |
 //! | [`disks`] | a further sidecar, one for all nodes, which has their data directories |
+//! | [`copy`] | copies the user's directories and volumes for a trial, in a container that then ends |
 //! | `redirection` | leads the connections of an application's container through the proxy |
 //! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
 //! | `tunnel` | carries requests and the clients' connections to a pod or an SSH host, over one stream |
@@ -15,6 +16,7 @@
 //! | `client`, `faults` | on the controller: talks to one sidecar; keeps what all of them must enforce |
 
 pub(crate) mod client;
+pub mod copy;
 pub mod disks;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]

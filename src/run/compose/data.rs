@@ -1,6 +1,6 @@
 //! Finds the data volume of a node, and refuses the faults and checks that its service cannot have.
 
-use super::storage::Mount;
+use super::storage::{Mount, declared};
 use super::{Model, Service};
 use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
@@ -108,7 +108,7 @@ impl Model {
         let writable =
             self.mounts(service).into_iter().chain(self.volumes(service)).map(|mount| mount.target);
         let of_files = ["configs", "secrets"].into_iter().flat_map(|key| items(&service.keys[key]));
-        let written = written_mounts(service).map(|(_, target)| target);
+        let written = declared(service).map(|mount| mount.target);
         let mut targets = written.chain(writable).chain(of_files.map(|file| text(&file["target"])));
         let is_below =
             |target: &&str| Path::new(target).ancestors().skip(1).any(|it| it == Path::new(directory));
@@ -152,22 +152,13 @@ impl Model {
     }
 }
 
-/// The source and the target of each of a service's `volumes`, including the read-only ones.
-fn written_mounts(service: Service<'_>) -> impl Iterator<Item = (&str, &str)> {
-    items(&service.keys["volumes"]).map(|mount| match mount.as_str().map(|short| short.split_once(':')) {
-        Some(Some((source, rest))) => (source, rest.split(':').next().unwrap_or_default()),
-        Some(None) => ("", text(mount)),
-        None => (text(&mount["source"]), text(&mount["target"])),
-    })
-}
-
 /// Refuses to upgrade a service whose program is mounted from this machine, and so would stay the same.
 fn check_program_is_of_image(service: Service<'_>) -> Result<(), Cause> {
     let parts = ["entrypoint", "command"].map(|key| &service.keys[key]);
     let texts = parts.into_iter().flat_map(|part| items(part).chain([part])).map(text);
     let words = Vec::from_iter(texts.flat_map(str::split_whitespace).map(Path::new));
     let is_run = |target: &Path| words.iter().any(|word| target.ends_with(word));
-    let mut mounts = written_mounts(service);
+    let mut mounts = declared(service).map(|mount| (mount.source, mount.target));
     let Some((source, _)) = mounts.find(|(source, target)| is_run(Path::new(target)) && is_binary(source))
     else {
         return Ok(());

@@ -30,7 +30,7 @@ impl Model {
                 .into());
             }
         }
-        if self.lasting().is_empty() && self.named("networks").next().is_none() {
+        if !self.has_earlier_data() && self.named("networks").next().is_none() {
             return Ok(());
         }
         let volumes = engine.get("/volumes").await?["Volumes"].take();
@@ -93,14 +93,21 @@ impl Model {
     }
 
     /// A volume or directory of this container that a service would write to. It need not be running: its data is
-    /// still somebody's.
+    /// still somebody's. What the trial copies matters only while the container may be changing it.
     fn shared_data(&self, other: &Value, volumes: &Value, file: &Path) -> Option<String> {
         let resolved = |path: &str| Path::new(path).canonicalize().unwrap_or_else(|_| PathBuf::from(path));
         let file = file.canonicalize().unwrap_or_default();
         for ours in self.services().flat_map(|service| self.mounts(service)) {
+            let is_copied = self.is_copied(ours.source);
+            let danger =
+                if is_copied { "may change while the trial copies it" } else { "the trial would write to" };
             for theirs in items(&other["Mounts"]) {
+                let is_changing = other["State"]["Running"] == true && theirs["RW"] == true;
+                if is_copied && !is_changing {
+                    continue;
+                }
                 if let Some(volume) = ours.volume.filter(|volume| theirs["Name"] == *volume) {
-                    return Some(format!("uses the volume {volume}, which the trial would write to"));
+                    return Some(format!("uses the volume {volume}, which {danger}"));
                 }
                 let volume = items(volumes).find(|volume| volume["Name"] == theirs["Name"]);
                 let source =
@@ -111,7 +118,7 @@ impl Model {
                 let is_owner = theirs["RW"] == true && !file.starts_with(&source);
                 if source == mine || is_owner && (source.starts_with(&mine) || mine.starts_with(&source)) {
                     return Some(format!(
-                        "uses {directory}, which the trial would write to (add `:ro` if it only reads there)"
+                        "uses {directory}, which {danger} (add `:ro` if it only reads there)"
                     ));
                 }
             }
@@ -158,12 +165,19 @@ mod tests {
             (json!({ "Source": "/no/conf", "RW": true }), false),
             (json!({ "Source": "/no/app/database", "RW": true }), false),
         ] {
-            let shared = Model::parse(CONFIG, "p").unwrap().shared_data(
-                &json!({ "Mounts": [mount] }),
-                &volumes,
-                Path::new("."),
-            );
+            let mut model = Model::parse(CONFIG, "p").unwrap();
+            model.write_through = vec!["/no/app/data".into(), "kept".into()];
+            let shared = model.shared_data(&json!({ "Mounts": [mount] }), &volumes, Path::new("."));
             assert_eq!(shared.is_some(), is_shared, "{mount}");
         }
+    }
+
+    #[test]
+    fn copied_data_is_shared_only_with_a_container_that_is_changing_it() {
+        let is_shared = |is_running: bool, is_writable: bool| {
+            let other = json!({ "State": { "Running": is_running }, "Mounts": [{ "Name": "kept", "RW": is_writable }] });
+            Model::parse(CONFIG, "p").unwrap().shared_data(&other, &Value::Null, Path::new(".")).is_some()
+        };
+        assert!(is_shared(true, true) && !is_shared(false, true) && !is_shared(true, false));
     }
 }

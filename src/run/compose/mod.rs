@@ -8,6 +8,7 @@
 //! | `program` | runs Compose |
 //! | `model`, `yaml` | the services of a file, and what prevents or endangers a trial |
 //! | `storage`, `foreign` | where their data lives; the containers of others that share it, or their names |
+//! | `copies` | gives a trial copies of the user's directories and volumes |
 //! | `data` | the data volume of a node, and the faults that need one |
 //! | `application` | the services that are the workers of an application |
 //! | `project` | the name and the containers of a trial's project |
@@ -16,6 +17,7 @@
 //! | `resolved` | the services and image IDs that identify a campaign |
 
 pub(crate) mod application;
+mod copies;
 mod data;
 mod foreign;
 mod model;

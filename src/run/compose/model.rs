@@ -8,6 +8,7 @@ use elenchus_systems::described::description::ClusterDescription;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 /// The output of `compose config`. It may contain secrets.
 pub(crate) struct Model {
@@ -15,6 +16,9 @@ pub(crate) struct Model {
     pub(super) project: String,
     /// The paths of the volumes that each image declares, once the engine was asked.
     pub(super) image_volumes: BTreeMap<String, Vec<String>>,
+    /// `cluster.compose.write-through`, and the directory that its paths are relative to.
+    pub(super) write_through: Vec<String>,
+    pub(super) directory: PathBuf,
 }
 
 /// A service of the file.
@@ -30,7 +34,13 @@ impl Model {
         let root = yaml::parse(config).map_err(|error| {
             format!("`compose config` did not print valid YAML ({error}); run it to see what it prints")
         })?;
-        Ok(Model { root, project: project.into(), image_volumes: BTreeMap::new() })
+        Ok(Model {
+            root,
+            project: project.into(),
+            image_volumes: BTreeMap::new(),
+            write_through: Vec::new(),
+            directory: PathBuf::new(),
+        })
     }
 
     /// The same without the services whose profiles are not in this comma-separated list. Compose v2 has left them out
@@ -270,7 +280,8 @@ mod tests {
     #[test]
     fn both_versions_of_compose_give_the_same_findings() {
         for config in [V1, V2] {
-            let model = Model::parse(config, "p").unwrap();
+            let mut model = Model::parse(config, "p").unwrap();
+            model.write_through = vec!["/no".into(), "theirs".into()];
             assert_eq!(model.fixed(), ["container names (one)", "host ports (81)"]);
             assert_eq!(model.lasting(), ["bind mounts (/no/data)", "volumes (theirs)"]);
             let check = |node: &str| {

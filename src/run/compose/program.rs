@@ -1,10 +1,11 @@
 //! Runs Compose: the plugin of `docker` if there is one, otherwise `docker-compose`.
 
+use super::copies::Redirection;
 use super::model::Service;
 use super::{Model, project};
 use crate::files::programs::locate;
 use elenchus_core::outcome::Cause;
-use elenchus_host::docker::{Project, selected_host};
+use elenchus_host::docker::{Project, items, selected_host};
 use elenchus_host::signals::end_with_caller;
 use elenchus_systems::described::description::Compose;
 use serde_json::{Map, Value, json};
@@ -52,7 +53,9 @@ impl<'c> Program<'c> {
 
     /// The services of the files, merged and with the values of their variables.
     pub async fn model(&self) -> Result<Model, Cause> {
-        let model = Model::parse(&self.config().await?, &self.project)?.with_profiles(&self.profiles());
+        let mut model = Model::parse(&self.config().await?, &self.project)?.with_profiles(&self.profiles());
+        model.write_through.clone_from(&self.compose.write_through);
+        model.directory = self.compose.file.with_file_name("");
         // The containers may print what they get from the file, its variables and `env_file`.
         let services =
             model.services().map(|service| json!([service.keys["environment"], service.keys["command"]]));
@@ -87,21 +90,30 @@ impl<'c> Program<'c> {
     }
 
     /// Creates the containers without starting them. `own_file` is a path for the trial's changes to the services,
-    /// which include the keys that `added` returns.
+    /// which include the keys that `added` returns, and the mounts of the `copies`.
     pub async fn create(
         &mut self,
         model: &Model,
         project: &Project,
         own_file: &Path,
+        copies: Option<&Redirection<'_>>,
         added: impl Fn(Service<'_>) -> Value,
     ) -> Result<(), Cause> {
         let own_file = self.own_file.insert(std::path::absolute(own_file)?).clone();
         let write = |services: &Map<String, Value>| {
-            let written = std::fs::write(&own_file, json!({ "services": services }).to_string());
+            let volumes = copies.map_or(json!({}), Redirection::volumes);
+            let file = json!({ "services": services, "volumes": volumes });
+            // Compose would take the `$` of a path for a variable.
+            let written = std::fs::write(&own_file, file.to_string().replace('$', "$$"));
             written.map_err(|error| format!("{}: {error}", own_file.display()))
         };
         let changes = |service: Service<'_>| {
             let mut keys = added(service);
+            let mut mounts = copies.map(|copies| copies.mounts(service)).unwrap_or_default();
+            if !mounts.is_empty() {
+                mounts.extend(items(&keys["volumes"]).cloned());
+                keys["volumes"] = mounts.into();
+            }
             // Only some versions have the flag `--pull`.
             if service.key("pull_policy") != "build" {
                 keys["pull_policy"] = "never".into();

@@ -1,4 +1,4 @@
-//! Where the services keep their data: whether it outlives a trial, and whether it survives a kill.
+//! Where the services keep their data, and whether it survives a kill.
 
 use super::Model;
 use super::model::{Service, listed};
@@ -21,6 +21,33 @@ const SHARED_MEMORY: &str = "/dev/shm";
 const DATA_SETTING: &str = r#"(?i-u)([a-z0-9_.-]*(?:data|dir|store|storage|dbpath|wal)[a-z0-9_.-]*)[= ]+["']?(?:path=)?(/[a-z0-9_./-]*)"#;
 /// Parts of the names of such settings that are for something else.
 const NOT_DATA: [&str; 8] = ["tmp", "temp", "socket", "log", "run", "pid", "cache", "mkdir"];
+
+/// One of a service's `volumes`, in either notation.
+pub(super) struct Declared<'m> {
+    /// As [`Mount::source`].
+    pub source: &'m str,
+    pub target: &'m str,
+    pub is_read_only: bool,
+    /// The other keys of the long notation.
+    pub keys: &'m Value,
+}
+
+pub(super) fn declared(service: Service<'_>) -> impl Iterator<Item = Declared<'_>> {
+    items(&service.keys["volumes"]).map(|keys| {
+        let Some(short) = keys.as_str() else {
+            let is_read_only = keys["read_only"] == "true";
+            return Declared {
+                source: text(&keys["source"]),
+                target: text(&keys["target"]),
+                is_read_only,
+                keys,
+            };
+        };
+        let (source, rest) = short.split_once(':').unwrap_or(("", short));
+        let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
+        Declared { source, target, is_read_only: modes.split(',').any(|mode| mode == "ro"), keys }
+    })
+}
 
 /// A mount that a container can write to.
 pub(super) struct Mount<'m> {
@@ -59,39 +86,23 @@ impl Model {
         let tmpfs = |target| Mount { target, source: "", volume: None, directory: None, is_in_memory: true };
         let listed = &service.keys["tmpfs"];
         let listed = items(listed).chain([listed]).filter_map(|mount| mount.as_str()?.split(':').next());
-        let others = items(&service.keys["volumes"]).filter_map(|mount| {
-            let (source, target) =
-                match mount.as_str().map(|short| short.split(':').collect::<Vec<_>>()).as_deref() {
-                    Some([_, _, modes]) if modes.split(',').any(|mode| mode == "ro") => return None,
-                    Some([source, target, ..]) => (*source, *target),
-                    Some([target]) => ("", *target),
-                    Some(_) => return None,
-                    None if mount["read_only"] == "true" => return None,
-                    None => (text(&mount["source"]), text(&mount["target"])),
-                };
-            if mount["type"] == "tmpfs" {
-                return Some(tmpfs(target));
+        let writable = declared(service).filter(|mount| !mount.is_read_only);
+        let others = writable.map(|Declared { source, target, keys, .. }| {
+            if keys["type"] == "tmpfs" {
+                return tmpfs(target);
             }
             // A mounted file is configuration.
             let is_directory = |path: &&str| Path::new(path).is_dir() || !Path::new(path).exists();
             let options = &self.root["volumes"][source]["driver_opts"];
-            Some(Mount {
+            Mount {
                 target,
                 source,
                 volume: self.named("volumes").find(|(key, _)| *key == source).map(|(_, name)| name),
                 directory: source.starts_with('/').then_some(source).filter(is_directory).or(device(options)),
                 is_in_memory: is_in_memory(options),
-            })
+            }
         });
         listed.map(tmpfs).chain(others).collect()
-    }
-
-    /// Where data can outlive a trial.
-    pub fn lasting(&self) -> Vec<String> {
-        let mounts: Vec<Mount<'_>> = self.services().flat_map(|service| self.mounts(service)).collect();
-        let directories = mounts.iter().filter_map(|mount| mount.directory.map(str::to_owned));
-        let volumes = mounts.iter().filter_map(|mount| mount.volume.map(str::to_owned));
-        [listed("bind mounts", directories), listed("volumes", volumes)].into_iter().flatten().collect()
     }
 
     /// Refuses to kill a node whose data is in memory: a correct system would lose writes. Returns a warning about the
@@ -165,8 +176,8 @@ mod tests {
     use super::*;
 
     fn model(keys: &str) -> Model {
-        let volumes = "volumes:\n  ram:\n    driver_opts:\n      type: tmpfs\n      device: tmpfs\n  mine:\n    \
-                       driver_opts:\n      o: bind\n      device: /no/home\n  own: {}\n";
+        let volumes =
+            "volumes:\n  ram:\n    driver_opts:\n      type: tmpfs\n      device: tmpfs\n  own: {}\n";
         Model::parse(&format!("services:\n  db:\n    {}\n{volumes}", keys.replace('\n', "\n    ")), "p")
             .unwrap()
     }
@@ -207,11 +218,5 @@ mod tests {
             assert!(checked(keys, "", true).unwrap().unwrap().contains("(/tmp)"), "{keys}");
         }
         assert_eq!(checked("volumes:\n- own:/srv:rw\n- /anonymous", "", true), Ok(None));
-    }
-
-    #[test]
-    fn a_volume_that_is_a_directory_outlives_the_trial() {
-        assert_eq!(model("volumes:\n- mine:/a:rw\n- ram:/b\n- own:/c").lasting(), ["bind mounts (/no/home)"]);
-        assert!(model("volumes:\n- mine:/a:ro").lasting().is_empty());
     }
 }

@@ -78,6 +78,57 @@ fn full_only_a_trial_that_could_harm_others_or_mislead_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: the gate runs it, also on Podman"]
+fn gate_only_on_each_engine_a_trial_changes_only_copies_of_the_users_files_and_volumes() {
+    let (Some(_images), _turn) = (Images::make(), turn()) else { return };
+    let name = format!("test-elenchus-kept-{}", std::process::id());
+    docker(&["network", "create", &name]);
+    let _theirs = Theirs(name.clone());
+    let volume = format!("--volume={name}:/kept");
+    let image = image("etcd");
+    docker(&[
+        "run",
+        "--name",
+        &name,
+        "--network=none",
+        &volume,
+        &image,
+        "bash",
+        "-c",
+        "echo mine > /kept/row",
+    ]);
+    // The job fails unless it sees the user's files, and the reader unless it sees what the job wrote.
+    let file = format!(
+        "services:\n  job:\n    image: IMAGE\n    volumes: ['.:/app', './app.conf:/conf', 'kept:/kept']\n    \
+         command: [bash, -ec, 'for f in /app/src/main /conf /kept/row; do [ $$(<$$f) = mine ]; echo new > $$f; done']\n  \
+         reader:\n    image: IMAGE\n    volumes: ['./src:/src:ro', 'kept:/kept:ro']\n    \
+         depends_on: {{ job: {{ condition: service_completed_successfully }} }}\n    \
+         command: [bash, -ec, '[ $$(</src/main)$$(</kept/row) = newnew ]']\n  \
+         db: {{ image: IMAGE, command: '{}', volumes: ['./data:/data'] }}\n\
+         volumes: {{ kept: {{ external: true, name: {name} }} }}",
+        etcd(2379)
+    );
+    let top = format!("time-limit = '4s'\nnemesis = 'none'\n{}", schedule(&[(1, 1, "kill.nodes = 'db'")]));
+    let mut campaign = campaign(&top, "nodes = ['db']\none-shot = ['job', 'reader']", &file);
+    let project = campaign.0.0.clone();
+    fs::create_dir(project.join("src")).unwrap();
+    let files = ["src/main", "app.conf"].map(|file| project.join(file));
+    files.iter().for_each(|file| fs::write(file, "mine").unwrap());
+
+    campaign.start();
+    campaign.finish(0);
+    assert_eq!(files.map(|file| fs::read_to_string(file).unwrap()), ["mine", "mine"]);
+    assert!(!project.join("data").exists());
+    let row = docker(&["run", "--rm", "--network=none", &volume, &image, "bash", "-c", "echo $(</kept/row)"]);
+    assert_eq!(row.trim(), "mine");
+
+    // A sparse file is enough to exceed the limit.
+    fs::File::create(project.join("huge")).unwrap().set_len(3 << 30).unwrap();
+    let (code, said) = campaign.0.run("test campaign.toml --store .");
+    assert!(code == Some(255) && said.contains("2 GiB") && said.contains("`write-through`"), "{said}");
+}
+
+#[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_a_companion_restarts_with_its_node_and_the_crash_of_a_service_is_reported() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
@@ -97,7 +148,7 @@ fn full_only_a_companion_restarts_with_its_node_and_the_crash_of_a_service_is_re
         schedule(&[(2, 1, "kill.nodes = 'db'")])
     );
     let file = file.replace("DATA", data.path().to_str().unwrap());
-    let mut campaign = campaign(&top, "nodes = ['db']\none-shot = []", &file);
+    let mut campaign = campaign(&top, "nodes = ['db']\none-shot = []\nwrite-through = ['data']", &file);
     fs::create_dir(campaign.0.0.join("signals")).unwrap();
     campaign.start();
     campaign.await_text("history.jsonl", "\"f\":\"kill\"");
@@ -107,7 +158,7 @@ fn full_only_a_companion_restarts_with_its_node_and_the_crash_of_a_service_is_re
     assert!(!said.contains("front exited"), "{said}");
     let verdicts = Verdicts::of(&campaign.trial());
     assert_eq!(verdicts.all().iter().filter(|it| it["validity"] == "invalid").count(), 1, "{said}");
-    assert!(said.contains("trials write to bind mounts"), "{said}");
+    assert!(said.contains("trials write to volumes (data)"), "{said}");
     assert_eq!(json(&campaign.trial().join("trial.json"))["wiped"], false);
     let events = events(&campaign.trial());
     let healed = events.iter().position(|it| it["f"] == "kill" && it["value"]["phase"] == "healed").unwrap();

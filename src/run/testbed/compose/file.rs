@@ -88,8 +88,9 @@ impl Created {
             limit = limit.max(BUILD_LIMIT);
         }
         let own_file = folder.join(DIRECTORY).join("elenchus.yaml");
-        let created =
-            program.create(&model, &project, &own_file, |service| added_keys(plan, &project.engine, service));
+        let copies = model.copy(&project, &launch::program()?).await?;
+        let added = |service: Service<'_>| added_keys(plan, &project.engine, service);
+        let created = program.create(&model, &project, &own_file, copies.as_ref(), added);
         tokio::time::timeout(limit, created).await.map_err(|_| setup.late(limit))??;
         let mut members = project::members(&project, &model).await?;
         let instances = plan.instances();
@@ -179,7 +180,7 @@ impl Created {
         for warning in model.warnings().iter().chain(&about_faults) {
             setup.line(&format!("warning: {warning}"));
         }
-        record.wiped = Some(model.lasting().is_empty());
+        record.wiped = Some(!model.has_earlier_data());
         if !model.warnings().is_empty() {
             let waiting = || message!("waiting for another trial of {}", compose.file.display());
             self.turn = Some(lock(&compose.file, waiting).await?);

@@ -36,6 +36,9 @@ pub struct Compose {
     /// The paths at which the nodes mount their data volumes, if a node has several volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data: Vec<String>,
+    /// The bind mounts and volumes that trials write to, instead of to a copy: paths relative to the file, and names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub write_through: Vec<String>,
     /// Values for the variables of the file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
