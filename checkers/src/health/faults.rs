@@ -18,10 +18,14 @@ use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long the clients must go on after a fault has begun, for it to be expected to hit.
+const TIME_TO_HIT: Duration = Duration::from_secs(1);
 
 /// Gives `unknown` if a kind of fault that was requested by name, or a fault that was written out in the
-/// campaign, never hit while an operation was open, or if a removed member did not rejoin or a command fault
-/// was not healed.
+/// campaign, never hit while an operation was open, if faults were injected and none did, or if a removed member
+/// did not rejoin or a command fault was not healed.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     requested: Vec<String>,
@@ -132,10 +136,12 @@ impl Checker for Faults {
         missed.extend(spans.iter().filter(|span| is_command(span, history)).find_map(why_unhealed));
         let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
         let hit = spans.iter().filter(|span| span.hit_while_open()).count();
+        let message_faults = crate::message_faults::intervals(history).len();
         if missed.is_empty() && hit == 0 && !failures.is_empty() {
             missed.push("no fault hit".into());
+        } else if missed.is_empty() && hit == 0 && message_faults == 0 && had_time_to_hit(&spans, history) {
+            missed.push(none_hit(&spans, history));
         }
-        let message_faults = crate::message_faults::intervals(history).len();
         let verdict = if !missed.is_empty() {
             let why = with_unfit(missed.join("; "), &spans);
             Verdict::new(NAME, Validity::Unknown, why + &self.caveat())
@@ -186,6 +192,24 @@ impl Checker for Faults {
             .with_figure("hit", hit)
             .with(figure::BY_KIND, by_kind.into()))
     }
+}
+
+/// Whether a fault began early enough that it should have hit. A trial that ends as its first fault begins is no worse than
+/// one that ends a moment earlier, and chance decides between the two.
+fn had_time_to_hit(spans: &[Span], history: &History) -> bool {
+    let end = crate::trial::final_phase(history).map_or_else(|| history.latest_time(), |(_, time)| time);
+    spans.iter().filter_map(Span::from).any(|(_, began)| began + TIME_TO_HIT <= end)
+}
+
+fn none_hit(spans: &[Span], history: &History) -> String {
+    let without_effect =
+        spans.iter().filter(|span| !span.hit()).find_map(|span| Some((span, proof(span, history)?)));
+    let example = without_effect.map(|(span, proof)| format!(" ({}: {})", span.fault, proof.text));
+    format!(
+        "0 of {} hit while an operation was in flight{}: raise --time-limit or --rate, or choose others with --nemesis",
+        count(spans.len(), "fault"),
+        example.unwrap_or_default()
+    )
 }
 
 /// The kind of a fault whose injection failed, and the error.
@@ -415,6 +439,19 @@ mod tests {
         let verdict = check(&["kill"], kill(false).into_iter().chain(open).collect());
         assert_eq!(verdict.validity, Validity::Unknown);
         assert_eq!(Json::from(verdict.figures)["by_kind"]["kill"]["not_hit"][0]["fault"], 1);
+    }
+
+    #[test]
+    fn default_faults_of_which_none_hit_are_no_pass_unless_the_trial_ended_at_once() {
+        let verdict = |has_hit: bool, last_ms: u64| {
+            let reads = [call(0, "read", 5, 15, Kind::Ok), call(0, "read", last_ms - 1, last_ms, Kind::Ok)];
+            check(&[], kill(has_hit).into_iter().chain(reads.into_iter().flatten()).collect())
+        };
+        let missed = verdict(false, 5_000);
+        assert_eq!(missed.validity, Validity::Unknown);
+        assert!(missed.why.contains("0 of 1 fault") && missed.why.contains("(kill: "), "{}", missed.why);
+        assert_eq!(verdict(true, 5_000).validity, Validity::Valid);
+        assert_eq!(verdict(false, 30).validity, Validity::Valid);
     }
 
     #[test]
