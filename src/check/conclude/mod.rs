@@ -217,11 +217,10 @@ pub(super) fn recorded(
         }
         if !history.has_success && verdict.validity == Validity::Valid {
             verdict.why = "no operation succeeded, so nothing was checked".to_owned();
-            // Knossos and Porcupine answer this one question with yes.
+            verdict.validity = Validity::Unknown;
+            // Knossos and Porcupine answer this one question with yes, so their users may wonder.
             if history.has_named_model && verdict.checker == linearizability::NAME {
                 verdict.why += ": the history is trivially linearizable and says nothing about the system";
-            } else {
-                verdict.validity = Validity::Unknown;
             }
         }
     }

@@ -259,7 +259,7 @@ fn a_history_without_a_success_says_that_nothing_was_examined() {
         let words = ["succeeded, so nothing was checked"];
         expect(&path, "", 2, &words);
         expect(&path, "--model;register;--condition;sequential", 2, &words);
-        expect(&path, "--model;register", 0, &[words[0], "trivially linearizable"]);
+        expect(&path, "--model;register", 2, &[words[0], "trivially linearizable"]);
     }
     expect(&file(&store, "w.edn", &[("write", "6", "6")]), "--condition;regular", 2, &["no read succeeded"]);
 }

@@ -550,11 +550,17 @@ fn reads_of_empty_lists_are_not_taken_for_registers() {
 fn recorded_histories_get_their_known_verdicts() {
     let Some(manifest) = recorded_histories("manifest.tsv") else { return };
     let output = elenchus(&["check", "--manifest", manifest.to_str().expect("text"), "--json"]);
-    expect_code(&output, 0);
+    expect_code(&output, 2);
     let said = text(&output.stdout);
     let last: serde_json::Value = serde_json::from_str(said.lines().last().expect("lines")).expect("JSON");
     let summary = &last["summary"];
-    assert_eq!((&summary["disagree"], &summary["unknown"]), (&0.into(), &0.into()), "{summary}");
-    assert_eq!(summary["agree"], summary["files"], "{summary}");
+    // Knossos accepts two histories in which no operation succeeded.
+    assert_eq!(said.matches("no operation succeeded").count(), 2);
+    assert_eq!((&summary["disagree"], &summary["unknown"]), (&0.into(), &2.into()), "{summary}");
+    assert_eq!(
+        summary["agree"].as_u64().map(|agreeing| agreeing + 2),
+        summary["files"].as_u64(),
+        "{summary}"
+    );
     assert!(summary["files"].as_u64().is_some_and(|files| files > 100), "{summary}");
 }
