@@ -9,13 +9,13 @@
 //! | `testbed` | a lost host or relay, a failed hook, or Kubernetes |
 //! | `client` | a client that could not have shown a recovery |
 //! | `shortage` | too little disk space, or too few open files |
-//! | `strict_disk` | a strict disk that cannot see every sync |
+//! | `unseen_syncs` | a simulated disk that cannot see every sync |
 
 pub(super) mod client;
 mod faults;
 pub(super) mod shortage;
-mod strict_disk;
 mod testbed;
+mod unseen_syncs;
 
 use super::checks::{audit, log_patterns, operations};
 use super::remarks::seen_at;
@@ -33,7 +33,7 @@ pub(super) const ALL: &[Search] = &[
     testbed::noted,
     client::excuses,
     shortage::excuses,
-    strict_disk::excuses,
+    unseen_syncs::excuses,
     testbed::pods,
 ];
 

@@ -116,7 +116,6 @@ pub struct LiveCluster {
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     pub(super) seen: Leaders,
     pub(super) knows_failover: bool,
-    has_strict_disks: bool,
     /// The nodes that are being added again, and have not been ready since.
     joining: RefCell<BTreeSet<NodeId>>,
 }
@@ -179,7 +178,6 @@ impl LiveCluster {
             output: Box::new(output),
             seen: Leaders::default(),
             knows_failover: plan.failover_time.is_some(),
-            has_strict_disks: !plan.strict_disk.is_lenient(),
             joining: RefCell::default(),
         })
     }

@@ -196,6 +196,14 @@ fn a_disk_that_cannot_see_syncfs_says_so_at_a_power_loss() {
     tree.miss_whole_syncs();
     tree.lose(Loss::Torn).unwrap();
     assert_eq!(tree.take_undone()[0].on_ext4, OnExt4::Unknown);
+
+    let (mut usual, _directory) = strict_tree();
+    usual.set_strictness(super::Strictness::default());
+    usual.lose(Loss::Unsynced).unwrap();
+    assert_eq!(usual.take_undone(), []);
+    usual.miss_whole_syncs();
+    usual.lose(Loss::Unsynced).unwrap();
+    assert_eq!(usual.take_undone()[0].on_ext4, OnExt4::Unknown);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Records what the nodes' strict disks have lost.
+//! Records what the nodes' strict disks have lost, and what any disk may have lost because it cannot see every sync.
 
 use super::LiveCluster;
 use elenchus_core::note::NoteKind;
@@ -13,9 +13,6 @@ pub(crate) const UNSEEN_CALLS: &str = "unseen-calls";
 impl LiveCluster {
     /// Adds a note for each operation that was lost since the last call.
     pub(super) async fn record_undone(&self, instance: &NodeId) -> Result<(), Cause> {
-        if !self.has_strict_disks {
-            return Ok(());
-        }
         let effect = self.machines.act(instance, NodeAction::Other(STRICT_DISK.into(), None)).await?;
         let NodeEffect::Undone(undone) = effect else {
             return Err("the disk did not say what it has lost".into());

@@ -140,7 +140,7 @@ impl Tree {
 
     /// A torn write shows that the disk was writing, so the names survive. That leaves new names with missing data.
     pub(super) fn lose_names(&mut self, loss: Loss) -> io::Result<()> {
-        if self.misses_whole_syncs && self.is_strict() {
+        if self.misses_whole_syncs {
             let doubt = Undone { operation: "unsynced changes".into(), on_ext4: OnExt4::Unknown };
             self.undone.insert(0, doubt);
         }

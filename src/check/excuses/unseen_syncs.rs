@@ -1,4 +1,4 @@
-//! Excuses the loss of data that a server may have synced without the strict disk noticing.
+//! Excuses the loss of data that a server may have synced without the simulated disk noticing.
 
 use super::{Excuse, Scope};
 use crate::check::trial::RecordedTrial;
@@ -6,8 +6,8 @@ use crate::run::live::UNSEEN_CALLS;
 use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::Verdict;
 
-const REASON: &str = "the server may rely on `sync` or `syncfs`, which the strict disk cannot see on a machine that \
-    does not allow seccomp notifications";
+const REASON: &str = "the server may rely on `sync` or `syncfs`, which the simulated disk cannot see on a machine \
+    that does not allow seccomp notifications";
 
 pub(super) fn excuses(trial: &RecordedTrial<'_>, _verdicts: &[Verdict]) -> Vec<Excuse> {
     let mut losses = trial.outline.iter().flat_map(|outline| outline.noted(NoteKind::StrictDisk));
