@@ -71,7 +71,7 @@ pub(crate) use keys::KEYS;
 pub(crate) use merge::Merged;
 pub(crate) use nemesis::check_defined;
 pub use nemesis::{Faults, Options};
-pub(crate) use server::Server;
+pub(crate) use server::{Hazard, Server};
 pub(crate) use setting::Setting;
 pub use tolerates::Tolerates;
 pub use values::{BugName, Consistency, GivenIsolation, Nodes, OnCrash, QuorumSizes};

@@ -2,6 +2,7 @@
 
 use crate::settings::catalogue::Unpacked;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The server under test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -30,9 +31,21 @@ pub(crate) struct Server {
     /// The safety settings that differ from the server's defaults.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<String>,
+    /// The settings that the guarantee relies on, and that the containers may lack.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unconfirmed: BTreeMap<String, Hazard>,
     /// The files of the known system, until a trial has its own copy.
     #[serde(skip)]
     pub files: Option<Unpacked>,
+}
+
+/// What makes a system lose data, as documented, if it lacks some setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Hazard {
+    PowerLoss,
+    Restart,
+    AnyFault,
 }
 
 impl Server {

@@ -65,6 +65,21 @@ fn trouble_of_the_testbed_excuses_no_wrong_answer() {
 }
 
 #[test]
+fn a_setting_that_containers_may_lack_excuses_only_data_that_its_hazard_can_lose() {
+    use crate::settings::{Hazard, Server};
+    let validities = |hazard: Hazard, notes: &[NoteKind]| {
+        let mut plan = plan();
+        plan.server = Some(Server { unconfirmed: [("a log".into(), hazard)].into(), ..Server::default() });
+        let violations = ["linearizability", "recovery"].map(violation).into();
+        let verdicts = concluded(&plan, notes, violations, Vec::new());
+        [verdicts[0].validity, verdicts[1].validity]
+    };
+    assert_eq!(validities(Hazard::Restart, &[NoteKind::FinalRestart]), [Unknown, Invalid]);
+    assert_eq!(validities(Hazard::Restart, &[NoteKind::Leader]), [Invalid, Invalid]);
+    assert_eq!(validities(Hazard::PowerLoss, &[NoteKind::FinalRestart]), [Invalid, Invalid]);
+}
+
+#[test]
 fn a_trial_that_ended_at_its_violation_is_not_advised_to_run_longer() {
     let mut plan = plan();
     plan.fail_fast = true;

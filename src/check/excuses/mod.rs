@@ -10,9 +10,11 @@
 //! | `client` | a client that could not have shown a recovery |
 //! | `shortage` | too little disk space, or too few open files |
 //! | `unseen_syncs` | a simulated disk that cannot see every sync |
+//! | `settings` | containers that may lack a setting of a known system |
 
 pub(super) mod client;
 mod faults;
+mod settings;
 pub(super) mod shortage;
 mod testbed;
 mod unseen_syncs;
@@ -35,6 +37,7 @@ pub(super) const ALL: &[Search] = &[
     shortage::excuses,
     unseen_syncs::excuses,
     testbed::pods,
+    settings::excuses,
 ];
 
 pub(super) struct Excuse {
@@ -51,6 +54,8 @@ enum Scope {
     FailedRequests,
     /// Those that became visible after this event.
     After(Index),
+    /// The same, but only those that lost data can explain.
+    DataAfter(Index),
 }
 
 /// What a verdict is about, as far as excuses tell verdicts apart.
@@ -82,6 +87,15 @@ const LIVENESS: &[Guarantee] = &[
     Guarantee::Restart,
     Guarantee::Replicas,
     Guarantee::NodeHealth,
+];
+
+/// The guarantees that need the nodes to keep their data.
+const DATA: &[Guarantee] = &[
+    Guarantee::Correctness,
+    Guarantee::Durability,
+    Guarantee::Convergence,
+    Guarantee::Replicas,
+    Guarantee::Restart,
 ];
 
 impl Guarantee {
@@ -127,6 +141,7 @@ impl Scope {
             // A live check saw its violations at the end, however early their operations were.
             Scope::After(_) if trial.is_of_live_check(verdict) => true,
             Scope::After(event) => *event < seen_at(verdict),
+            Scope::DataAfter(event) => DATA.contains(&guarantee) && *event < seen_at(verdict),
         }
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod words;
 
 use super::fields;
 use super::layers::{self, Table};
+use super::server::Hazard;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use toml::de::DeValue;
@@ -34,6 +35,10 @@ pub(crate) struct Containers {
     pub fault_programs: BTreeMap<String, Vec<String>>,
     /// Those of `about.overrides` that the clients apply, and that therefore hold whoever starts the servers.
     pub(super) client_overrides: Vec<String>,
+    /// The beginnings of those without which the system may lose data, each with what makes it do so.
+    pub(super) relies_on: BTreeMap<String, Hazard>,
+    /// Whether the user says that the containers have those settings.
+    pub(super) configured: bool,
     /// These two are [`Layers`].
     image: Option<serde::de::IgnoredAny>,
     orchestrated: Option<serde::de::IgnoredAny>,

@@ -170,8 +170,13 @@ impl Source {
 
 /// An orchestrator configures its servers itself, so only the overrides of the clients hold.
 fn without_own_settings(mut server: Server, containers: &Containers) -> Server {
-    let lost = server.overrides.extract_if(.., |it| !containers.client_overrides.contains(it));
-    server.not_run.extend(lost.map(|it| format!("{OWN_SETTINGS}: {it}")));
+    let lost =
+        Vec::from_iter(server.overrides.extract_if(.., |it| !containers.client_overrides.contains(it)));
+    if !containers.configured {
+        server.unconfirmed = containers.relies_on.clone();
+        server.unconfirmed.retain(|setting, _| lost.iter().any(|it| it.starts_with(setting)));
+    }
+    server.not_run.extend(lost.iter().map(|it| format!("{OWN_SETTINGS}: {it}")));
     server
 }
 

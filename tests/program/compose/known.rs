@@ -168,6 +168,34 @@ fn gate_only_a_known_system_in_an_image_is_valid_under_faults() {
 }
 
 #[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_stock_redis_is_not_blamed_for_the_loss_that_it_documents() {
+    let (Some(_images), _turn) = (Images::make(), turn()) else { return };
+    if !crate::common::is_here("redis-server") {
+        return;
+    }
+    let redis = image("redis");
+    let mut script = std::process::Command::new(format!("{}/image.sh", super::EXAMPLE));
+    assert!(
+        script.args([&redis, "redis-server", "redis-cli", "sh", "grep", "head"]).status().unwrap().success()
+    );
+    let keys = "system = 'redis'\nworkload = 'set'\nnemesis = 'none'\ntime-limit = '4s'\n\
+                cluster.compose = { file = 'f.yaml', nodes = ['db'] }";
+    let campaign = Campaign::new(&format!("{keys}\n{}", schedule(&[(1, 1, "kill = { nodes = 'db' }")])));
+    let start_with = |flags: &str| {
+        let command = format!("redis-server --protected-mode no --dir /tmp {flags}");
+        let file = format!("services: {{ db: {{ image: '{redis}', command: '{command}' }} }}");
+        fs::write(campaign.0.0.join("f.yaml"), file).unwrap();
+    };
+    start_with("");
+    assert!(trial(&campaign, "campaign.toml", 2).contains("containers.configured"));
+    trial(&campaign, "campaign.toml --set containers.configured=true", 1);
+    start_with("--appendonly yes --appendfsync always");
+    trial(&campaign, "campaign.toml", 0);
+    super::docker(&["rmi", &redis]);
+}
+
+#[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_etcd_is_valid_in_an_image_unless_reads_are_serializable() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
