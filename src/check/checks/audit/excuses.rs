@@ -10,7 +10,7 @@ use crate::check::log_files::LogKind;
 use crate::check::outline::{InjectedFault, Outline};
 use crate::files::logs::{Lines, Pattern};
 use crate::files::redaction::Redaction;
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{DiskFault, Fault, Limit, Target};
 use elenchus_core::fault_log;
@@ -54,6 +54,8 @@ enum Kind {
     Removal,
     Damage,
     Command,
+    /// A pause, during which the kubelet may ask the server to stop.
+    PausedPod,
 }
 
 impl Kind {
@@ -65,6 +67,7 @@ impl Kind {
             Kind::Removal => "after its removal from the cluster",
             Kind::Damage => "after its files were damaged",
             Kind::Command => "during a command fault",
+            Kind::PausedPod => "when a pause has failed its liveness probe",
         }
     }
 
@@ -75,7 +78,7 @@ impl Kind {
             Kind::Clock => CLOCK.is_match(text) && !LOGICAL_CLOCK.is_match(text),
             Kind::Removal => REMOVAL.is_match(text),
             Kind::Damage => true,
-            Kind::Command => false,
+            Kind::Command | Kind::PausedPod => false,
         }
     }
 }
@@ -109,6 +112,7 @@ impl Hardship {
             Some(Fault::Clock { .. }) => Kind::Clock,
             _ if span.fault == elenchus_nemeses::FaultName::Membership.as_str() => Kind::Removal,
             Some(Fault::Damage { .. }) => Kind::Damage,
+            Some(Fault::Pause { .. }) if plan.testbed() == Testbed::Kubernetes => Kind::PausedPod,
             None if plan.command_faults.contains_key(&span.fault) => Kind::Command,
             _ => return None,
         };
@@ -161,6 +165,8 @@ impl Hardship {
             Kind::Removal => is_prompt || is_blamed,
             // Clocks are wrong for much of a trial, so a panic must name them.
             Kind::Clock => is_prompt && is_plain || is_blamed,
+            // The server gets its SIGTERM when it resumes, and may end that shutdown with any code.
+            Kind::PausedPod => is_prompt && is_plain,
             Kind::Command => {
                 self.hit(&exit.instance)
                     && exit.time <= self.healed + AFTERMATH
@@ -296,7 +302,7 @@ impl<'t> Excuses<'t> {
                 Kind::Damage | Kind::MemoryLimit => true,
                 Kind::DiskError => matches!(signal, Status::Signal(SIGABRT | SIGBUS)),
                 Kind::Removal => signal == Status::Signal(SIGABRT),
-                Kind::Clock | Kind::Command => false,
+                Kind::Clock | Kind::Command | Kind::PausedPod => false,
             };
             is_reason && hardship.hit(failure.instance) && hardship.injected <= *failure.when.end()
         };

@@ -16,6 +16,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const POD: &str = "cluster.kubernetes = { context = 'c', namespace = 'n', sidecar-image = 's', \
+                   pods.selector = 'app=db', selected = ['n1'] }";
+
 fn sample(name: &str) -> String {
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/failures/samples");
     fs::read_to_string(std::env::var_os("ELENCHUS_SAMPLES").map_or(kept, PathBuf::from).join(name))
@@ -26,6 +29,7 @@ fn sample(name: &str) -> String {
 #[derive(Default)]
 struct Story {
     keys: &'static str,
+    is_pod: bool,
     output: String,
     files: Vec<(&'static str, String)>,
     events: Vec<(String, Value)>,
@@ -96,8 +100,9 @@ impl Story {
     }
 
     fn verdict(self, checker: &str) -> Verdict {
+        let testbed = if self.is_pod { POD } else { "nodes = 1\ncluster.command = ['true']" };
         let campaign = format!(
-            "nodes = 1\nnemesis = 'none'\naudit = true\ncluster.command = ['true']\ncluster.ports.client = 1\n\
+            "{testbed}\nnemesis = 'none'\naudit = true\ncluster.ports.client = 1\n\
              cluster.client.kind = 'etcd'\n{}",
             self.keys
         );
@@ -267,6 +272,17 @@ fn clock_skew_excuses_a_panic_only_if_it_names_the_clock() {
         2
     );
     assert_eq!(node().logs(&blaming).exits("2").signatures().len(), 1);
+}
+
+#[test]
+fn a_liveness_probe_may_restart_a_paused_pod() {
+    let pod = || Story { is_pod: true, ..node() };
+    let paused = |story: Story| story.suffers("pause", json!({}));
+    for code in ["0", "1", "137", "143"] {
+        assert_eq!(paused(pod()).exits(code).verdict("crashes").caveat(), Some(Caveat::Warning), "{code}");
+    }
+    let crashes = [pod().exits("1"), paused(pod()).fails("go-panic.1"), paused(node()).exits("1")];
+    assert_eq!(crashes.map(|story| story.signatures().len()), [1, 1, 1]);
 }
 
 #[test]
