@@ -53,8 +53,14 @@ runs:
       env:
         COMMAND: ${{ inputs.command }}
         ARGS: ${{ inputs.args }}
-    - if: always() && steps.run.outputs.store != '' && inputs.artifact != ''
+    - id: pack
+      if: always() && steps.run.outputs.store != '' && inputs.artifact != ''
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/packaging/action" pack "$STORE"'
+      env:
+        STORE: ${{ steps.run.outputs.store }}
+    - if: always() && steps.pack.outputs.path != ''
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}-${{ steps.run.outputs.id }}
-        path: ${{ steps.run.outputs.store }}
+        path: ${{ steps.pack.outputs.path }}

@@ -77,3 +77,39 @@ fn the_action_installs_an_archive_and_fails_on_a_violation() {
     assert!(!read("GITHUB_OUTPUT").contains("store=x"));
     expect_code(&step(&runner, &["run", "list", ""]), 254);
 }
+
+#[test]
+fn the_artifact_has_the_reports_but_no_password_and_no_data() {
+    if !is_here("bash") || !is_here("python3") || !is_here("redis-server") {
+        return;
+    }
+    let _turn = crate::common::live::turn();
+    let runner = Store::new("action-pack");
+    let campaign = "name = 'data'\nsystem = 'redis'\nnemesis = 'none'\ntime-limit = '500ms'\n\
+                    cluster.env.DB_PASSWORD = 'Plain-text-7431'\n\
+                    [[checker]]\nname = 'mine'\ncommand = ['sh', '-c', 'echo \"$0\"', '{\"verdict\":\"invalid\",\"reason\":\"no\"}']";
+    let write = |name: &str, text: &str| std::fs::write(runner.0.join(name), text).unwrap();
+    write("c.toml", campaign);
+    let (code, said) = runner.run("campaign c.toml --count 1 --seed 1");
+    assert_eq!(code, Some(1), "{said}");
+    // The logs of a killed trial still have their secrets.
+    std::fs::create_dir_all(runner.0.join("store/data/killed/logs")).unwrap();
+    write("store/data/killed/plan.json", "{}");
+    write("store/data/killed/logs/output.log", "Plain-text-7431");
+
+    expect_code(&step(&runner, &["pack", "store"]), 0);
+    let output = std::fs::read_to_string(runner.0.join("GITHUB_OUTPUT")).unwrap();
+    let artifact = std::path::Path::new(output.trim().strip_prefix("path=").unwrap());
+    let search = |directory: &std::path::Path| {
+        text(&Command::new("grep").args(["-rl", "Plain-text-7431"]).arg(directory).output().unwrap().stdout)
+    };
+    assert!(search(&runner.0.join("store")).contains("plan.json"));
+    assert_eq!(search(artifact), "");
+    let trial = "data/campaign-1/00000-register-1";
+    assert!(runner.0.join("store").join(trial).join("data").exists());
+    let has = ["report/index.html", "history.jsonl", "logs", "data"]
+        .map(|it| artifact.join(trial).join(it).exists());
+    assert_eq!(has, [true, true, true, false]);
+    let (code, said) = runner.run(&format!("merge {}", artifact.display()));
+    assert!(code == Some(1) && said.contains("1 of 1"), "{said}");
+}
