@@ -13,6 +13,7 @@
 //! | [`description`], `usage` | the keys in a campaign file |
 //! | `options` | registers them as the client kinds `postgres` and `mysql` |
 //! | `nodes` | opens connections, creates the tables, and records what the servers report |
+//! | `replicas` | refuses to write to a MySQL replica |
 //! | `client`, `route` | transactions and their outcomes; the server that gets each one |
 //! | `requests`, `rows` | the statements of each request; those of the `predicate` workload |
 //! | `session` | what the clients need of a connection |
@@ -29,6 +30,7 @@ mod mysql;
 mod nodes;
 pub(crate) mod options;
 mod postgres;
+mod replicas;
 mod requests;
 mod route;
 #[doc(hidden)]

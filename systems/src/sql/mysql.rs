@@ -6,6 +6,7 @@
 use super::console::Rows;
 use super::description::Protocol;
 use super::log::Recorder;
+use super::replicas::Replication;
 use super::session::{
     Effect, Error, Inspection, OpenError, REPLICA_ADVICE, Scope, Session, Settings, Sql, Statement,
     table_names,
@@ -29,6 +30,11 @@ const ROLLBACK: &str = "ROLLBACK AND NO CHAIN NO RELEASE";
 /// MariaDB before 11.1 has only `tx_isolation`, MySQL since 8.0 only `transaction_isolation`.
 const VARIABLES: &str = "SHOW SESSION VARIABLES WHERE Variable_name IN \
     ('version', 'transaction_isolation', 'tx_isolation', 'tidb_txn_mode', 'wsrep_on', 'wsrep_sync_wait')";
+/// MySQL alone has `super_read_only`.
+const REPLICATION_VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
+    ('server_id', 'read_only', 'super_read_only', 'innodb_read_only')";
+/// Lists the sources of a replica: in MariaDB, in MySQL since 8.0.22, and before that.
+const REPLICA_STATUS: [&str; 3] = ["SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS", "SHOW SLAVE STATUS"];
 /// The tables in the user's database, each with its storage engine and whether that has transactions.
 const TABLES: &str = "SELECT t.TABLE_NAME, t.ENGINE, e.TRANSACTIONS FROM information_schema.TABLES t \
     LEFT JOIN information_schema.ENGINES e ON e.ENGINE = t.ENGINE \
@@ -152,6 +158,32 @@ impl Session for Mysql {
             _ => None,
         };
         Ok((rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect(), count))
+    }
+
+    async fn replication(&mut self) -> Option<Replication> {
+        let variables: Vec<(String, String)> = self.connection.query(REPLICATION_VARIABLES).await.ok()?;
+        let variables = BTreeMap::from_iter(variables);
+        let is_on = |name: &str| variables.get(name).is_some_and(|value| value != "OFF");
+        let mut channels: Vec<Row> = Vec::new();
+        for statement in REPLICA_STATUS {
+            if let Ok(rows) = self.connection.query(statement).await {
+                channels = rows;
+                break;
+            }
+        }
+        let column =
+            |row: &Row, names: [&str; 2]| names.iter().find_map(|name| row.get_opt::<String, _>(*name)?.ok());
+        let is_running =
+            |row: &&Row| column(row, ["Replica_SQL_Running", "Slave_SQL_Running"]).as_deref() == Some("Yes");
+        let sources = channels.iter().filter(is_running);
+        Some(Replication {
+            server_id: variables.get("server_id")?.clone(),
+            sources: sources
+                .filter_map(|row| column(row, ["Source_Server_Id", "Master_Server_Id"]))
+                .collect(),
+            is_read_only: is_on("read_only"),
+            refuses_everybody: is_on("super_read_only") || is_on("innodb_read_only"),
+        })
     }
 
     async fn create(&mut self, statements: Vec<String>) -> Result<(), Error> {

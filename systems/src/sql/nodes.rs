@@ -1,5 +1,7 @@
 //! Opens connections to the nodes, creates the tables, and records what the servers report.
 
+use super::description::Protocol;
+use super::replicas;
 use super::session::{Error, OpenError, Session, Settings, table_names};
 use super::usage::Route;
 use elenchus_core::outcome::Cause;
@@ -20,7 +22,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(40);
 const ROUNDS_MAX: u32 = 6;
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 /// How long the setup waits for a login, and for the tables. Distributed databases take seconds for each table.
-const LOGIN_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 const CREATE_LIMIT: Duration = Duration::from_secs(120);
 
 /// What a server reported inside a transaction of a client.
@@ -106,6 +108,9 @@ impl Node {
 
 /// Prepares the nodes one after the other. A node that is down does not prevent a trial, as long as another one works.
 pub(super) async fn set_up<S: Session>(nodes: &[Rc<Node>], route: Route) -> Result<Vec<String>, Cause> {
+    if S::PROTOCOL == Protocol::Mysql && nodes.len() > 1 {
+        replicas::refuse_writable::<S>(nodes, route).await?;
+    }
     let is_ready = |result: &Result<bool, OpenError>| matches!(result, Ok(true));
     let began = Instant::now();
     let mut results = Vec::with_capacity(nodes.len());

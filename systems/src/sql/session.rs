@@ -240,6 +240,11 @@ pub(super) trait Session: Sized + 'static {
             .all(|it| it == "0" || it.eq_ignore_ascii_case("off")))
     }
 
+    /// Its part in replication, if a replica of this database can accept writes and the server answers.
+    async fn replication(&mut self) -> Option<super::replicas::Replication> {
+        None
+    }
+
     /// The statements that create one table, without a choice of storage engine.
     fn create_table(table: &str) -> Vec<String>;
 

@@ -2,6 +2,7 @@
 //!
 //! Skipped if MariaDB is not installed, unless `ELENCHUS_REQUIRE` names it.
 
+mod replicas;
 mod sessions;
 
 use crate::described::try_connect;
