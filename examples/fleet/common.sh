@@ -27,6 +27,7 @@ read_command() {
                 shift
                 continue ;;
             --fail-on=* | --junit=* | --summary=* | --json) merge+=("$word"); continue ;;
+            --resume) continue ;;
             --shard | --shard=*) refuse "--shard: each shard gets its own; give --shards before --" ;;
             --store | --store=*) refuse "--store: the results go into a new directory; give --out before --" ;;
             --hosts | --hosts=* | --at | --at=*)
@@ -46,6 +47,7 @@ read_command() {
 }
 
 # Creates the output directory with shard.sh, which runs shard $1 in this working directory and store.
+# The store is new, so a shard that finds its own results was requeued, and keeps them.
 # A finding is a result, so only a shard that could not finish exits with an error.
 write_shard() {
     local directory=$1 store=$2
@@ -53,7 +55,7 @@ write_shard() {
     cat >"$out/shard.sh" <<END
 #!/bin/sh
 cd $(quote "$directory") || exit 254
-exec elenchus $(quote "${command[@]}" --store "$store")--fail-on never --shard "\$1/$shards"
+exec elenchus $(quote "${command[@]}" --store "$store")--fail-on never --resume --shard "\$1/$shards"
 END
 }
 

@@ -98,7 +98,7 @@ pub fn directory(
         let (found, rows) = results::read(&run).map_err(|error| error.to_string())?;
         let done = rows.values().filter(|row| row.end != Ending::Broken).count();
         let is_finished = done >= head.planned(shard, &rows);
-        let doubt = if is_finished && !must_resume { doubt(subject, &run, shard) } else { None };
+        let doubt = if is_finished && !must_resume { subject.unseen } else { None };
         let is_outdated = !must_resume && has_newer_application(subject, &run);
         match (found.difference(head), doubt) {
             (Some(what), _) => {
@@ -120,12 +120,6 @@ pub fn directory(
                 break;
             }
             (None, _) => {
-                if is_finished && !must_resume && subject.own_program.is_some() {
-                    message!(
-                        "warning: this shard is finished, and is taken to be requeued; if you have changed a package \
-                         or a variable since, use another --seed"
-                    );
-                }
                 if found.identity.is_empty() {
                     message!(
                         "warning: an earlier release began {}, and did not record its files and programs; if \
@@ -155,20 +149,6 @@ fn has_newer_application(subject: &Subject, run: &Path) -> bool {
 
 fn last_result(run: &Path) -> SystemTime {
     run.join(RESULTS).metadata().and_then(|results| results.modified()).unwrap_or(UNIX_EPOCH)
-}
-
-/// Why the finished `run` may prove nothing about the system as it is now.
-fn doubt(subject: &Subject, run: &Path, shard: Shard) -> Option<&'static str> {
-    let Some(directories) = subject.own_program.as_ref().filter(|_| subject.unseen.is_none()) else {
-        return subject.unseen;
-    };
-    if shard == Shard::WHOLE {
-        return Some("not all inputs of your own program are known");
-    }
-    // A scheduler may requeue a shard just as it ends.
-    let ended = last_result(run);
-    let has_changed = directories.iter().any(|directory| has_newer_program(directory, ended));
-    has_changed.then_some("a program in the campaign's directory, or a library, is newer")
 }
 
 /// The trials of a campaign or a shard that have no result yet.

@@ -113,3 +113,17 @@ fn a_killed_trial_is_healed_first_and_an_external_cluster_is_tested_again() {
     assert_eq!(external::state(&store), [""; 0]);
     expect(&store, &command, 0, "is finished, but the system may have changed");
 }
+
+#[test]
+fn a_finished_shard_of_your_own_program_runs_again_unless_it_is_resumed() {
+    if !is_here("redis-server") {
+        return;
+    }
+    let (_turn, store) = (turn(), Store::new("resume-shard"));
+    let campaign = "system = 'redis'\nnemesis = 'none'\ntime-limit = '500ms'\nseed = 1";
+    fs::write(store.0.join("c.toml"), campaign).unwrap();
+    let command = "campaign c.toml --count 2 --shard 1/2";
+    expect(&store, command, 0, "1 at a time");
+    expect(&store, &format!("{command} --resume"), 0, "1 already done");
+    expect(&store, command, 0, "is finished, but the system may have changed");
+}

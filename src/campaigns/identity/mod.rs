@@ -15,9 +15,6 @@ use serde_json::Value;
 use sha1_smol::Sha1;
 use std::path::{Path, PathBuf};
 
-/// The variables that say where a program finds its libraries.
-const SEARCH_PATHS: [&str; 6] =
-    ["CLASSPATH", "LD_LIBRARY_PATH", "NODE_PATH", "PERL5LIB", "PYTHONPATH", "RUBYLIB"];
 /// The parts of a plan that can name files.
 const WITH_PATHS: [&str; 5] = ["cluster", "checkers", "command-faults", "server", "requires"];
 
@@ -26,8 +23,6 @@ pub struct Subject {
     pub identity: Identity,
     /// Why it may have changed although the identity has not.
     pub unseen: Option<&'static str>,
-    /// Where its code may be, if it is the user's own program. Its inputs can only be guessed.
-    pub own_program: Option<Vec<PathBuf>>,
     /// The directory of the application whose calls are swept.
     pub application: Option<PathBuf>,
 }
@@ -79,27 +74,21 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
         let sums = crate::preflight::setup::checksums_on_hosts(first, files.remote_names());
         identity.insert("the hosts' programs".into(), short(&Sha1::from(sums.unwrap_or_default())));
     }
-    let unseen = unseen.or(files.unseen);
+    let of_own_program = is_own_program(first).then_some("not all inputs of your own program are known");
+    let unseen = unseen.or(files.unseen).or(of_own_program);
     identity.extend(files.checksums());
-    Ok(Subject { identity, unseen, own_program: own_program(first), application: None })
+    Ok(Subject { identity, unseen, application: None })
 }
 
 /// A known system counts as the user's own if a script or a campaign file may start something else.
-fn own_program(trial: &TrialSpec) -> Option<Vec<PathBuf>> {
-    let cluster = trial.cluster.as_ref()?;
+fn is_own_program(trial: &TrialSpec) -> bool {
+    let Some(cluster) = &trial.cluster else { return false };
     let directory = Path::new(&cluster.campaign);
     let is_as_shipped = trial.server.as_ref().is_some_and(|server| {
         let is_script = server.binary.as_ref().is_some_and(|binary| has_shebang(binary.as_ref()));
         !is_script && server.files.as_ref().is_some_and(|files| files.path() == directory)
     });
-    let mut lists = Vec::from_iter(SEARCH_PATHS.iter().flat_map(std::env::var));
-    for (_, section) in cluster.sections() {
-        let env = serde_json::json!(section.env);
-        let values = SEARCH_PATHS.iter().filter_map(|name| env[name].as_str());
-        lists.extend(values.map(|list| list.replace("{campaign}", ".")));
-    }
-    let libraries = lists.iter().flat_map(std::env::split_paths).map(|path| directory.join(path));
-    (!is_as_shipped).then(|| libraries.chain([directory.into()]).collect())
+    !is_as_shipped
 }
 
 /// The subject of a hunt: its campaign, and what it draws from.
