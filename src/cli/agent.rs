@@ -125,6 +125,9 @@ pub struct ServeArgs {
     /// Enable the cgroup controllers for CPU and memory limits
     #[arg(long)]
     limit_resources: bool,
+    /// Give the nodes their own IPC objects and /dev/shm
+    #[arg(long)]
+    isolate_memory: bool,
 }
 
 /// How links are cut.
@@ -223,6 +226,7 @@ fn serve(args: ServeArgs) -> Ended {
         host_clock: args.clock == Clock::Host,
         locks_host: args.lock_host,
         limits_resources: args.limit_resources,
+        isolates_memory: args.isolate_memory,
         filter: match args.filter {
             Filter::Auto => FilterRequest::Auto,
             Filter::Nftables => FilterRequest::Nftables,

@@ -302,6 +302,9 @@ pub struct TrialSpec {
     /// Whether the cluster runs after the trial until Ctrl-C.
     #[serde(default)]
     pub leave_running: bool,
+    /// Whether machines outside the trial may connect to the nodes on SSH hosts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) open_ports: bool,
     /// Time limit of the checkers.
     pub check_timeout: Span,
     /// Memory limit of the checkers.

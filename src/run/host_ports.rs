@@ -7,17 +7,13 @@ use elenchus_systems::described::description::ClusterDescription;
 use regex_automata::meta::Regex;
 use serde_json::json;
 
-/// Elenchus changes no firewall of the owner's, and cannot know whether a server asks for a password.
-pub(super) const EXPOSURE: &str = "during a trial, every machine that can reach the hosts can connect to the \
-    servers, and those of known systems give full access without a password";
-pub(super) const EXPOSURE_REMEDY: &str = "use a private network or a firewall";
-
 /// The ports that the instances of a node declare, and those that the campaign spells out, as in `{ip}:7000`.
 pub(super) fn of(plan: &TrialSpec, description: &ClusterDescription, node: &NodeId) -> Ports {
     let mut ports = Ports { is_probed_at_address: true, ..Ports::default() };
     for instance in plan.instances().iter().filter(|instance| instance.node() == *node) {
         let settings = description.settings_of(instance);
         ports.numbers.extend(settings.ports.values());
+        ports.declared.extend(settings.ports.values());
         ports.is_probed_at_address &= json!(settings.ready).to_string().contains("{ip}");
         // A command may name a service that the server only depends on, so it is not searched.
         let client = description.has_clients(instance).then_some(&description.client);

@@ -257,6 +257,11 @@ keys! {
         /// Run commands on the hosts as root, with `sudo -n`; sets `cluster.ssh.sudo`
         pub(crate) sudo: bool, effect(Effect::None);
 
+        /// Let other machines connect to the nodes on SSH hosts
+        ///
+        /// By default, only the trial's hosts and this machine can connect to the nodes' `ports`.
+        pub(crate) open_ports: bool, effect(Effect::None);
+
         /// SSH user name; overrides `cluster.ssh.user`
         pub username: Option<String>, value("USER"), effect(Effect::None);
 

@@ -1,4 +1,4 @@
-//! Cutting links with rules in the host's packet filter.
+//! Cutting links, and closing ports, with rules in the host's packet filter.
 //!
 //! As in local trials, a link is cut at its receiver, by the addresses of its sender. On a host other
 //! programs use the filter too, so all rules of the agent are in a table of its own (nftables), or in a chain
@@ -6,7 +6,7 @@
 //! same name.
 
 use super::programs;
-use super::protocol::Peer;
+use super::protocol::{ClosedPorts, Peer};
 use super::undo::{FaultList, Undo};
 use crate::local::connections::Connections;
 use crate::local::filter::{self as nftables, Filter};
@@ -20,6 +20,8 @@ use std::net::IpAddr;
 trait SourceFilter: Send {
     /// Exempts the TCP connections with these ports. It must come first.
     fn spare(&mut self, ports: &[u16]) -> io::Result<()>;
+    /// Closes ports. A filter that does so is used for nothing else.
+    fn close(&mut self, closed: &ClosedPorts) -> io::Result<()>;
     fn block(&mut self, sources: &[IpAddr]) -> io::Result<()>;
     /// As `block`, but connections that send packets are reset.
     fn reset(&mut self, sources: &[IpAddr]) -> io::Result<()>;
@@ -162,6 +164,21 @@ impl LinkBackend for Firewall {
     }
 }
 
+/// Closes ports with tables or chains of this name, which are listed first so that they can be removed.
+pub(super) fn close_ports(
+    name: &str,
+    request: FilterRequest,
+    closed: &ClosedPorts,
+    faults: &mut FaultList,
+) -> Result<(), String> {
+    // A server may listen on IPv6 although the trial does not use it.
+    let has_ipv6 = std::path::Path::new("/proc/net/if_inet6").exists();
+    for v6 in [false].into_iter().chain(has_ipv6.then_some(true)) {
+        open_filter(name, request, v6, faults)?.close(closed).map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
 /// The first of the requested filters that this kernel supports, for this version of IP.
 fn open_filter(
     name: &str,
@@ -241,6 +258,10 @@ impl SourceFilter for Filter {
         Filter::spare(self, ports)
     }
 
+    fn close(&mut self, closed: &ClosedPorts) -> io::Result<()> {
+        Filter::close(self, closed)
+    }
+
     fn block(&mut self, sources: &[IpAddr]) -> io::Result<()> {
         Filter::drop_from(self, sources)
     }
@@ -304,6 +325,23 @@ impl SourceFilter for IptablesChain {
                 self.run(&["-A", &self.name, "-p", "tcp", side, &port, "-j", "RETURN"])
                     .map_err(io::Error::other)?;
             }
+        }
+        Ok(())
+    }
+
+    fn close(&mut self, closed: &ClosedPorts) -> io::Result<()> {
+        let is_own_version = |address: IpAddr| self.program == program(address.is_ipv6());
+        let admitted = closed.admitted.iter().filter(|source| is_own_version(**source));
+        let spared = closed.spared.iter().filter(|server| is_own_version(server.ip()));
+        let mut rules = vec!["-i lo -j RETURN".to_owned()];
+        rules.extend(admitted.map(|source| format!("-s {source} -j RETURN")));
+        rules.extend(
+            spared.map(|server| format!("-d {} -p tcp --dport {} -j RETURN", server.ip(), server.port())),
+        );
+        rules.extend(closed.ports.iter().map(|port| format!("-p tcp --dport {port} -j DROP")));
+        for rule in rules {
+            let arguments = Vec::from_iter(["-A", &self.name].into_iter().chain(rule.split(' ')));
+            self.run(&arguments).map_err(io::Error::other)?;
         }
         Ok(())
     }

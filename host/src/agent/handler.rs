@@ -106,6 +106,11 @@ impl RequestHandler {
         self.trial.borrow().clone().ok_or_else(|| "the agent has not received the list of nodes yet".into())
     }
 
+    /// The name of the agent's tables or chains.
+    fn filter_name(&self) -> String {
+        format!("elenchus-{}", &self.journal.token()[..8])
+    }
+
     /// Stores the list of all nodes. Returns the exits of those on this host, at the first call.
     pub fn set_peers(&self, peers: &[Peer]) -> Result<Option<Exits>, String> {
         if let Some(trial) = &*self.trial.borrow() {
@@ -115,7 +120,7 @@ impl RequestHandler {
         if let Some(unknown) = self.nodes.iter().find(|node| peers.iter().all(|p| p.node != **node)) {
             return Err(format!("this agent runs {unknown}, which is not a node of the trial"));
         }
-        let name = format!("elenchus-{}", &self.journal.token()[..8]);
+        let name = self.filter_name();
         let here = |peer: &Peer| self.nodes.contains(&peer.node);
         let backend: Box<dyn LinkBackend> =
             match Firewall::set_up(&name, self.filter, peers, here, &mut self.faults.borrow_mut()) {
@@ -221,6 +226,10 @@ impl RequestHandler {
             Request::Journal { node } => {
                 let log = self.output(self.own_node(&node)?);
                 self.units.keep_journal(&node, &log).await.map(|()| Answer::Done {})
+            }
+            Request::Close(closed) => {
+                let name = format!("{}-ports", self.filter_name());
+                firewall::close_ports(&name, self.filter, &closed, &mut self.faults.borrow_mut()).map(done)
             }
             Request::Settle {} => machines.settle().await.map_err(text).map(done),
             other => Err(format!("{other:?} is not a request for a node")),

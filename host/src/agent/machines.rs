@@ -3,7 +3,7 @@
 //! Every request has a deadline, and every error names the node. As long as this value exists, it renews the
 //! lease of each agent. Once it is dropped, the leases end and the agents undo all changes.
 
-use super::protocol::{Answer, Hello, Peer, Request, Step, StepOutput, VERSION};
+use super::protocol::{Answer, ClosedPorts, Hello, Peer, Request, Step, StepOutput, VERSION};
 use super::rpc::{Connect, Purpose, RpcClient};
 use crate::local::{Exits, Spawn};
 use crate::machines::RelayTrouble;
@@ -169,6 +169,11 @@ impl AgentMachines {
     pub async fn store(&self, node: &NodeId, data: &DataFolder) -> Result<(), AgentError> {
         let request = Request::Store { node: node.clone(), data: data.clone() };
         self.request_done(node, request, Purpose::Work).await
+    }
+
+    /// Closes ports of the node's host; before the node starts.
+    pub async fn close(&self, node: &NodeId, closed: ClosedPorts) -> Result<(), AgentError> {
+        self.request_done(node, Request::Close(closed), Purpose::Work).await
     }
 
     /// Adopts these systemd units as nodes, in parallel, before they start. Returns whether each ran

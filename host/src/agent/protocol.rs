@@ -13,11 +13,11 @@ use elenchus_core::fault::{CutMode, FaultId, Link};
 use elenchus_core::process::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 /// The version of the protocol. Both ends are the same program, unless an old agent still runs on the host.
-pub const VERSION: u32 = 8;
+pub const VERSION: u32 = 9;
 
 /// The first line on a connection to an agent's socket, written by `agent attach`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +55,8 @@ pub enum Request {
         /// All nodes of the trial, in their usual order.
         peers: Vec<Peer>,
     },
+    /// Closes ports of the host until the agent ends. Comes before the node's first start.
+    Close(ClosedPorts),
     /// Starts the node, unless it runs.
     Start {
         /// The node.
@@ -147,6 +149,18 @@ impl Peer {
         let ports = BTreeSet::from_iter(peers.iter().flat_map(|peer| &peer.login_ports));
         ports.into_iter().copied().collect()
     }
+}
+
+/// The TCP ports of a node, and who may still connect to them besides the host itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClosedPorts {
+    /// The port numbers.
+    pub ports: BTreeSet<u16>,
+    /// The addresses of the trial's hosts and of the controller.
+    pub admitted: BTreeSet<IpAddr>,
+    /// The servers of others that have one of these ports at another address of the host.
+    pub spared: BTreeSet<SocketAddr>,
 }
 
 /// A program to run, for example to install a node.

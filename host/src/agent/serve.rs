@@ -9,7 +9,7 @@ use super::protocol::{Attach, Hello, VERSION};
 use super::server::Server;
 use super::undo::{FaultList, UndoError, list_error};
 use super::{LOCKED_REMEDY, host_lock};
-use crate::local::daemon::{AgentContext, DaemonPaths, note, run_daemon};
+use crate::local::daemon::{AgentContext, DaemonNodes, DaemonPaths, note, run_daemon};
 use crate::local::processes::Identity;
 use crate::local::protocol::encode;
 use crate::local::{HealError, Healed, HostError, journal};
@@ -45,6 +45,8 @@ pub struct Options {
     pub locks_host: bool,
     /// Whether the trial may limit the resources of its nodes.
     pub limits_resources: bool,
+    /// Whether its nodes get their own IPC objects and `/dev/shm`.
+    pub isolates_memory: bool,
 }
 
 /// Printed when the agent accepts connections.
@@ -130,8 +132,8 @@ pub fn serve(options: &Options) -> Result<Ready, AgentFailure> {
         // The agent has done this itself, unless it was killed.
         move || handler::heal(&folder).iter().for_each(|line| note(line))
     };
-    let ready =
-        run_daemon(place, &options.nodes, |context| run_agent(folder, lock, options, context), after)?;
+    let nodes = DaemonNodes { names: &options.nodes, have_own_memory: options.isolates_memory };
+    let ready = run_daemon(place, nodes, |context| run_agent(folder, lock, options, context), after)?;
     serde_json::from_slice(ready.as_bytes()).map_err(|_| AgentFailure::Ended { log })
 }
 

@@ -14,6 +14,7 @@ use super::HostError;
 use super::handle::SupervisorSocket;
 use super::journal::Journal;
 use super::process_tree::{EXIT_BROKEN, KILL_TIMEOUT, exit_with, set_close_on_exec};
+use super::shared_memory::{self, HostMounts};
 use super::supervisor::{StopReason, Supervisor, child_signals};
 use super::{processes, resources};
 use elenchus_core::process::NodeId;
@@ -51,12 +52,20 @@ pub(crate) struct DaemonPaths<'a> {
     pub log: &'a Path,
 }
 
+/// The nodes of a daemon.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DaemonNodes<'a> {
+    pub names: &'a [NodeId],
+    /// Whether they get their own IPC objects and `/dev/shm`, where the host allows that.
+    pub have_own_memory: bool,
+}
+
 /// Starts a supervisor of these nodes with an agent that runs `body`. Returns what the agent wrote when it
 /// was ready; an empty string if it ended before. `after` runs in the supervisor when the agent has ended,
 /// before the nodes are killed.
 pub(crate) fn run_daemon(
     paths: DaemonPaths<'_>,
-    nodes: &[NodeId],
+    nodes: DaemonNodes<'_>,
     body: impl FnOnce(AgentContext) -> i32,
     after: impl FnOnce(),
 ) -> Result<String, HostError> {
@@ -97,7 +106,7 @@ pub(crate) fn note(what: &dyn Display) {
 
 fn supervise(
     paths: DaemonPaths<'_>,
-    nodes: &[NodeId],
+    nodes: DaemonNodes<'_>,
     log: File,
     ready: PipeWriter,
     body: impl FnOnce(AgentContext) -> i32,
@@ -140,7 +149,7 @@ fn detach(paths: DaemonPaths<'_>, log: File) -> io::Result<()> {
 /// Forks the agent and supervises the nodes until it ends.
 fn run_supervisor(
     paths: DaemonPaths<'_>,
-    nodes: &[NodeId],
+    nodes: DaemonNodes<'_>,
     ready: PipeWriter,
     body: impl FnOnce(AgentContext) -> i32,
 ) -> io::Result<Arc<Journal>> {
@@ -162,12 +171,26 @@ fn run_supervisor(
     std::mem::forget(body);
     // There is no outer process: this pipe never closes.
     let (lifeline, _writer) = pipe()?;
-    let nodes = nodes.iter().map(|node| (node.clone(), None)).collect();
-    let mut supervisor = Supervisor::new(nodes, journal.clone(), false, agent.as_raw(), parent_end)?;
-    if let StopReason::Controller(status) = supervisor.run(&lifeline, &children)? {
+    let networks = nodes.names.iter().map(|node| (node.clone(), None)).collect();
+    let mut supervisor = Supervisor::new(networks, journal.clone(), false, agent.as_raw(), parent_end)?;
+    if nodes.have_own_memory {
+        supervisor.before_first_start = Some(isolate_memory);
+    }
+    let host_mounts = HostMounts::current()?;
+    let stopped = supervisor.run(&lifeline, &children);
+    // The disks of a killed agent must be unmounted where it has mounted them.
+    host_mounts.restore()?;
+    if let StopReason::Controller(status) = stopped? {
         note(&format_args!("the agent {status}"));
     }
     Ok(journal)
+}
+
+/// A trial without root can still run.
+fn isolate_memory() {
+    if let Err(error) = shared_memory::enter() {
+        note(&format_args!("the nodes use the host's shared memory: {error}"));
+    }
 }
 
 /// Runs the agent. SIGTERM stays blocked until the agent handles it.

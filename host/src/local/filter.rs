@@ -3,6 +3,7 @@
 
 use super::netlink::socket::Socket;
 use super::netlink::{self, Rule, Table};
+use crate::agent::protocol::ClosedPorts;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -54,6 +55,11 @@ impl Filter {
     /// Exempts the TCP connections with these ports from all later rules.
     pub fn spare(&mut self, ports: &[u16]) -> io::Result<()> {
         self.change(self.table.spare_rules(ports))
+    }
+
+    /// Closes ports, all from the same instant on.
+    pub fn close(&mut self, closed: &ClosedPorts) -> io::Result<()> {
+        self.change(self.table.closing_rules(closed))
     }
 
     /// Drops packets from these addresses, all from the same instant on.

@@ -10,7 +10,7 @@
 //! | [`isolation`] | how nodes are isolated: the request, the choice and the errors |
 //! | [`probe`] | tests which isolation methods the kernel permits |
 //! | `process_tree`, `setup` | the process tree, from the first fork to the end |
-//! | `daemon` | the process tree of an agent, which outlives the process that started it |
+//! | `daemon`, `shared_memory` | the process tree of an agent, which outlives the process that started it; its nodes' IPC objects |
 //! | [`testbed`] | what the controller uses |
 //! | `supervisor`, `subreaper`, `descendants`, `spawn`, [`protocol`], [`handle`] | starting and ending nodes with all their processes, and the requests for it |
 //! | [`links`], `firewall`, `filter`, [`connections`], [`proxy`] | cuts links, with packet filters or a proxy |
@@ -71,6 +71,8 @@ pub mod proxy;
 pub mod resources;
 #[cfg(target_os = "linux")]
 mod setup;
+#[cfg(target_os = "linux")]
+mod shared_memory;
 #[cfg(target_os = "linux")]
 mod spawn;
 #[cfg(target_os = "linux")]

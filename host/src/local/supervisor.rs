@@ -67,6 +67,8 @@ pub(super) struct Supervisor {
     socket: Option<UnixStream>,
     decoder: Decoder,
     outgoing: Vec<u8>,
+    /// Runs once, before the first node starts.
+    pub before_first_start: Option<fn()>,
 }
 
 /// Why the supervisor stops.
@@ -98,6 +100,7 @@ impl Supervisor {
             socket: Some(socket),
             decoder: Decoder::default(),
             outgoing: vec![],
+            before_first_start: None,
         })
     }
 
@@ -235,6 +238,9 @@ impl Supervisor {
 
     /// Starts the subreaper of a node, which then expects the start request.
     fn start_subreaper(&mut self, index: usize) -> io::Result<()> {
+        if let Some(prepare) = self.before_first_start.take() {
+            prepare();
+        }
         let Instance { id, started, .. } = &mut self.instances[index];
         let context = SpawnContext {
             network: self.networks[&id.node()].as_ref(),

@@ -25,6 +25,8 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 pub struct Ports {
     /// The port numbers.
     pub numbers: BTreeSet<u16>,
+    /// Those of them that the node is known to listen on.
+    pub declared: BTreeSet<u16>,
     /// Those of them that clients and probes connect to.
     pub dialled: BTreeSet<u16>,
     /// Whether it counts as ready only once it answers at its address. A server that listens elsewhere, as Debian's do on
@@ -40,10 +42,8 @@ impl Ports {
         route: &Route,
         network: &Network,
     ) -> Result<Option<String>, SshError> {
-        let output = host.run(Purpose::Work, LIST_LISTENERS, ANSWER_MAX).await?;
-        host.expect(&output, "list the ports that are in use")?;
         let own = [resolved(&route.address), vec![route.bind]].concat();
-        let mut taken = self.conflicts(&output.text(), &own);
+        let mut taken = self.conflicts(&listeners(host).await?, &own);
         if taken.is_empty() {
             // A port that the firewall forwards, for example to a container, has no listener on the host.
             let served = join_all(self.numbers.iter().map(|port| if_forwarded(*port, route, network))).await;
@@ -59,6 +59,21 @@ impl Ports {
         let listeners = listeners.lines().filter_map(local_address);
         listeners.filter(|at| self.numbers.contains(&at.port()) && is_reached(at.ip())).collect()
     }
+}
+
+async fn listeners(host: &SshHost) -> Result<String, SshError> {
+    let output = host.run(Purpose::Work, LIST_LISTENERS, ANSWER_MAX).await?;
+    host.expect(&output, "list the ports that are in use")?;
+    Ok(output.text().to_string())
+}
+
+/// The servers on the host that have one of these ports.
+pub(super) async fn servers_on(
+    host: &SshHost,
+    ports: &BTreeSet<u16>,
+) -> Result<BTreeSet<SocketAddr>, SshError> {
+    let listeners = listeners(host).await?;
+    Ok(listeners.lines().filter_map(local_address).filter(|server| ports.contains(&server.port())).collect())
 }
 
 /// The node's address with this port, if a server answers there on any way that leads to the host.

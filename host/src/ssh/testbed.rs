@@ -3,11 +3,12 @@
 use super::choose_directory;
 use super::helper::Helper;
 use super::network::{Network, NodeNeeds};
-use super::ports::OCCUPIED_REMEDY;
+use super::ports::{OCCUPIED_REMEDY, servers_on};
 use super::system_host::SshSystemHost;
 use super::undo::{self, HostList, agent_folder};
 use super::{ANSWER_MAX, FETCH_MAX, HostsError, LOGIN_MAX, UPLOAD_MAX, on_all_hosts};
-use crate::agent::{AgentHost, AgentMachines, Availability, Connect, Stream};
+use crate::agent::protocol::ClosedPorts;
+use crate::agent::{AgentError, AgentHost, AgentMachines, Availability, Connect, Stream};
 use crate::logs::{KEPT_MAX, fresh};
 use crate::machines::DataFolder;
 use crate::shell::quoted;
@@ -72,12 +73,18 @@ impl SshTestbed {
 
     /// Installs the helper where it is missing, and starts the agents. Returns a report, a line for each
     /// host.
-    pub async fn start_agents(&self, limits_resources: bool) -> Result<Vec<String>, HostsError> {
+    pub async fn start_agents(
+        &self,
+        limits_resources: bool,
+        isolates_memory: bool,
+    ) -> Result<Vec<String>, HostsError> {
         let started = on_all_hosts(&self.hosts, |host| {
             let agent = AgentSetup {
                 folder: self.folder.clone(),
                 helper: self.helper.clone(),
                 limits_resources,
+                // The nodes must be able to reach their own directories.
+                isolates_memory: isolates_memory && !self.folder.starts_with("/dev/shm/"),
                 clock: if self.host_clock { "host" } else { "processes" },
             };
             async move { agent.start(&host).await }
@@ -153,6 +160,28 @@ impl SshTestbed {
         let errors = futures_util::future::join_all(checks).await.into_iter().filter_map(Result::err);
         let failures = Vec::from_iter(errors.map(super::HostFailure::Ssh));
         if failures.is_empty() { Ok(()) } else { Err(HostsError::Failed(failures)) }
+    }
+
+    /// Closes the nodes' declared ports to all but the hosts and this machine. Returns why some hosts cannot do that, a
+    /// line each. It follows [`SshTestbed::refuse_occupied`], so no other server has those ports at a node's address.
+    pub async fn close_ports(
+        &self,
+        machines: &AgentMachines,
+        needs: &[NodeNeeds],
+    ) -> Result<Vec<String>, HostsError> {
+        let network = self.network();
+        let hosts = self.hosts.iter().zip(needs).zip(&network.routes);
+        let closings = hosts.map(async |((host, needs), route)| -> Result<Option<String>, HostsError> {
+            let ports = needs.ports.declared.clone();
+            let spared = servers_on(host, &ports).await?;
+            let closed = ClosedPorts { ports, admitted: network.callers_of(route), spared };
+            match machines.close(host.node(), closed).await {
+                Ok(()) => Ok(None),
+                Err(refusal @ AgentError::Refused { .. }) => Ok(Some(refusal.to_string())),
+                Err(error) => Err(error.into()),
+            }
+        });
+        Ok(futures_util::future::try_join_all(closings).await?.into_iter().flatten().collect())
     }
 
     /// The faults that some host does not support, with a message that names the host and the reason.
@@ -352,6 +381,7 @@ struct AgentSetup {
     helper: Helper,
     clock: &'static str,
     limits_resources: bool,
+    isolates_memory: bool,
 }
 
 impl AgentSetup {
@@ -361,12 +391,13 @@ impl AgentSetup {
         let output = host.run(Purpose::Work, &command, ANSWER_MAX).await?;
         host.expect(&output, "create the trial directory")?;
         let serve = format!(
-            "{} agent serve --lock-host --folder {} --node {} --clock {}{}",
+            "{} agent serve --lock-host --folder {} --node {} --clock {}{}{}",
             quoted(&self.helper.path),
             quoted(&agent_folder(&self.folder)),
             quoted(host.node().as_str()),
             self.clock,
-            if self.limits_resources { " --limit-resources" } else { "" }
+            if self.limits_resources { " --limit-resources" } else { "" },
+            if self.isolates_memory { " --isolate-memory" } else { "" }
         );
         let output = host.run_as_root(Purpose::Work, &serve, ANSWER_MAX).await?;
         host.expect(&output, "start the agent")?;

@@ -97,6 +97,7 @@ pub(super) fn refuse_ssh_flags(campaign: &Campaign) -> Result<(), Impossible> {
         ("ssh-private-key", campaign.ssh_private_key.is_some()),
         ("username", campaign.username.is_some()),
         ("sudo", campaign.sudo),
+        ("open-ports", campaign.open_ports),
         ("strict-host-key-checking", campaign.strict_host_key_checking.is_some()),
     ];
     match flags.into_iter().find(|(_, is_given)| *is_given) {

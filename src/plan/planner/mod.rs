@@ -159,6 +159,7 @@ fn assemble(
         build: Some(this_build().into()),
         server: unused_keys::added_to_server(campaign),
         leave_running: campaign.leave_running,
+        open_ports: campaign.open_ports,
 
         system: placement.system_name.clone(),
         cluster: placement.cluster().cloned(),

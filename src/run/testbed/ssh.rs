@@ -11,7 +11,6 @@ use crate::plan::hosts::{accesses, settings};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::context::{Isolation, Trial};
 use crate::run::earlier_logs::EarlierLogs;
-use crate::run::host_ports::{EXPOSURE, EXPOSURE_REMEDY};
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld, data_folders};
 use crate::run::startup::SystemConnector;
@@ -73,12 +72,12 @@ impl RunningTestbed for Ssh {
         // Standard error, so that standard output is valid JSON with `--json`.
         if crate::run::launch::previous_isolation().is_none() {
             message!("hosts: {} over SSH", trial.plan.nodes.len());
-            message!("warning: {EXPOSURE}; {EXPOSURE_REMEDY}");
         }
         let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
         let hosts = self.hosts.insert(Rc::new(hosts));
-        let started = hosts.start_agents(trial.plan.has_fault(FaultName::Resources));
+        let limits_resources = trial.plan.has_fault(FaultName::Resources);
+        let started = hosts.start_agents(limits_resources, !names_shared_memory(&trial.plan));
         let Some(lines) = unless_stopped(runtime, &mut stop, started)? else {
             return Ok(false);
         };
@@ -204,6 +203,11 @@ impl Ssh {
     }
 }
 
+/// Whether the campaign uses `/dev/shm` itself. Its commands run outside the agent, and must see the nodes' files there.
+fn names_shared_memory(plan: &TrialSpec) -> bool {
+    serde_json::json!([plan.cluster, plan.command_faults]).to_string().contains("/dev/shm")
+}
+
 /// Connects to the hosts of these nodes.
 async fn reach(
     nodes: &[NodeId],
@@ -297,7 +301,18 @@ async fn adopt_nodes(
         setup.line(&format!("{node}: the trial now controls the unit; it {before}"));
     }
     // Only now, because a unit has its ports until it is stopped.
-    hosts.refuse_occupied(&host_network::needs(plan, &description)).await?;
+    let needs = host_network::needs(plan, &description);
+    hosts.refuse_occupied(&needs).await?;
+    // A unit is the user's own server, which may have other clients.
+    if units.is_empty() && !plan.open_ports {
+        let refusals = hosts.close_ports(&agents, &needs).await?;
+        match refusals.first() {
+            None => setup.line("closed the nodes' ports to other machines; --open-ports leaves them open"),
+            Some(why) => {
+                message!("warning: every machine that reaches the hosts can connect to the servers ({why})")
+            }
+        }
+    }
     hosts.prepare_data(&agents, &data_folders(plan, system)?).await?;
     Ok(agents)
 }

@@ -7,6 +7,7 @@
 mod bastion;
 mod command_faults;
 mod consul;
+mod containment;
 mod instances;
 mod known;
 mod network;

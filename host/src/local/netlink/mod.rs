@@ -7,6 +7,7 @@
 //! `linux/netfilter/nf_tables.h`. Deliberately absent: all messages that a trial does not send.
 
 pub mod nat;
+mod ports;
 pub mod qdisc;
 pub mod queue;
 pub mod reset;

@@ -102,12 +102,21 @@ fn compare(message: Message, how: u32, with: u8) -> Message {
     })
 }
 
-fn accept(message: Message) -> Message {
+pub(super) fn accept(message: Message) -> Message {
+    const ACCEPT: u32 = 1;
+    verdict(message, ACCEPT)
+}
+
+pub(super) fn discard(message: Message) -> Message {
+    const DROP: u32 = 0;
+    verdict(message, DROP)
+}
+
+fn verdict(message: Message, code: u32) -> Message {
     const VERDICT_REGISTER: u32 = 0;
     const DATA_VERDICT: u16 = 2;
-    const ACCEPT: u32 = 1;
     expression(message, "immediate", |m| {
-        m.network(1, VERDICT_REGISTER).nested(2, |m| m.nested(DATA_VERDICT, |m| m.network(1, ACCEPT)))
+        m.network(1, VERDICT_REGISTER).nested(2, |m| m.nested(DATA_VERDICT, |m| m.network(1, code)))
     })
 }
 

@@ -118,5 +118,7 @@ fn route(node: &StandIn<'_>, attempt: &Attempt) -> Result<Route, SshError> {
         is_direct: access.is_direct() && is_login_address,
         sources: ips.into_iter().filter(|ip| !ip.is_loopback()).collect(),
         login_ports: Vec::new(),
+        interfaces: node.listening.addresses.iter().take(OWN_MAX).copied().collect(),
+        controller: BTreeSet::new(),
     })
 }

@@ -64,6 +64,10 @@ pub struct Route {
     /// The addresses from which peers receive its packets.
     pub(super) sources: BTreeSet<IpAddr>,
     pub(super) login_ports: Vec<u16>,
+    /// The addresses of its host's interfaces. A server may call its peers from any of them.
+    pub(super) interfaces: Vec<IpAddr>,
+    /// The addresses from which its host receives the packets of this machine.
+    pub(super) controller: BTreeSet<IpAddr>,
 }
 
 /// The network of a trial.
@@ -95,6 +99,10 @@ impl Network {
             join_all(nodes.iter().zip(&routes).map(|(node, route)| try_direct(node, route, &sources))).await;
         for ((node, route), direct) in nodes.iter().zip(&mut routes).zip(&direct) {
             route.is_direct |= direct.is_ok();
+            route.controller.extend(direct.iter().flatten());
+            if node.host.access().is_direct() {
+                route.controller.extend(node.login.map(|login| login.client));
+            }
             if let Some(login) = node.login.filter(|login| sources.contains(&login.client)) {
                 // The ports differ if one is forwarded.
                 route.login_ports = vec![login.server.port(), node.host.access().port];
@@ -121,6 +129,12 @@ impl Network {
         self.relay.as_ref().map(|it| it.relay.clone())
     }
 
+    /// The addresses from which the trial connects to the node of this route.
+    pub(super) fn callers_of(&self, route: &Route) -> BTreeSet<IpAddr> {
+        let hosts = self.routes.iter().flat_map(|peer| peer.sources.iter().chain(&peer.interfaces));
+        hosts.chain(&route.controller).copied().collect()
+    }
+
     /// Why faults cannot single out the packets of each node, if so.
     pub fn ambiguity(&self) -> Option<String> {
         let mut senders = BTreeMap::new();
@@ -133,8 +147,13 @@ impl Network {
     }
 }
 
-/// Connects as a client would. `sources` are the addresses that faults affect.
-async fn try_direct(node: &StandIn<'_>, route: &Route, sources: &BTreeSet<IpAddr>) -> Result<(), String> {
+/// Connects as a client would, and returns the addresses that the host saw. `sources` are those that faults affect.
+async fn try_direct(
+    node: &StandIn<'_>,
+    route: &Route,
+    sources: &BTreeSet<IpAddr>,
+) -> Result<Vec<IpAddr>, String> {
+    let mut callers = Vec::new();
     let Ports { numbers, dialled, .. } = &node.needs.ports;
     let free = &node.listening.ports;
     let ports = Some(free & dialled).filter(|ports| !ports.is_empty()).unwrap_or_else(|| free.clone());
@@ -146,7 +165,7 @@ async fn try_direct(node: &StandIn<'_>, route: &Route, sources: &BTreeSet<IpAddr
             {
                 return Err(format!("this machine connects from {}, as a node does", greeting.caller));
             }
-            Some(_) => {}
+            Some(greeting) => callers.push(greeting.caller),
             // A firewall may well block a port that is not the node's.
             None if route.is_direct && !numbers.contains(&port) => {}
             None => {
@@ -157,7 +176,7 @@ async fn try_direct(node: &StandIn<'_>, route: &Route, sources: &BTreeSet<IpAddr
             }
         }
     }
-    Ok(())
+    Ok(callers)
 }
 
 async fn try_relay(node: &StandIn<'_>, route: &Route, relay: &Relay) -> Result<(), SshError> {
