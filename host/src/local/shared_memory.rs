@@ -4,13 +4,13 @@
 //! enters the namespaces itself: all starts inherit them, and the kernel frees them when the supervisor ends, however it
 //! does. The agent stays outside, so its simulated disks are still mounted for the whole host.
 
+use super::mounts::{SHARED_MEMORY, own_shared_memory};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-const DIRECTORY: &str = "/dev/shm";
 const NONE: Option<&str> = None;
 
 /// Moves this process, which must have a single thread, into the new namespaces. It needs root.
@@ -19,9 +19,8 @@ const NONE: Option<&str> = None;
 pub(super) fn enter() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWNS)?;
     // The host must not see the next mount. Others still reach it: a node may mount a file system for its clients.
-    mount(NONE, DIRECTORY, NONE, MsFlags::MS_PRIVATE, NONE)?;
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    Ok(mount(Some("tmpfs"), DIRECTORY, Some("tmpfs"), flags, Some("mode=1777"))?)
+    mount(NONE, SHARED_MEMORY, NONE, MsFlags::MS_PRIVATE, NONE)?;
+    own_shared_memory()
 }
 
 /// The mount namespace in which this process began.
