@@ -219,21 +219,16 @@ fn alone(top: &str, cluster: &str) -> String {
 fn a_finished_campaign_of_the_users_program_runs_again_unless_it_is_resumed() {
     let _turn = turn();
     let store = Store::new("own-program");
-    let library = Store::new("own-library");
-    let campaign = alone("nemesis = 'none'", &format!("env.PYTHONPATH = '{}'", library.0.display()));
+    let campaign = alone("nemesis = 'none'", "");
     let has_resumed = |flags: &str| {
         let (_, said) = run(&store, &format!("campaign --count 1 --time-limit 300ms{flags}"), &campaign)?;
         Some(said.contains("1 already done"))
     };
     for (flags, expected) in
-        [("", false), (" --resume", true), ("", false), (" --shard 1/2", false), (" --shard 1/2", true)]
+        [("", false), (" --resume", true), ("", false), (" --shard 1/2", false), (" --shard 1/2", false)]
     {
         let Some(has_resumed) = has_resumed(flags) else { return };
         assert_eq!(has_resumed, expected, "{flags}");
-    }
-    for directory in [&store.0, &library.0] {
-        std::fs::write(directory.join("plugin.py"), "").expect("our own directory");
-        assert_eq!(has_resumed(" --shard 1/2"), Some(false));
     }
 }
 

@@ -65,8 +65,8 @@ fn completed(job: &Job, beginning: &[u8], mut rules: Vec<String>) -> Option<Vec<
     let with =
         |rules: &[String]| Job { map: [&job.map[..], rules].concat(), keys: Vec::new(), ..job.clone() };
     let mut input = input::read_again(&with(&rules), beginning)?;
-    let steps: [&dyn Fn(&Input) -> Vec<String>; 3] =
-        [&advice::for_keys_in_lists, &for_functions, &statuses::rules];
+    type Step<'s> = &'s dyn Fn(&Input) -> Vec<String>;
+    let steps: [Step<'_>; 3] = [&advice::for_keys_in_lists, &for_functions, &statuses::rules];
     for step in steps {
         let more = step(&input);
         if !more.is_empty() {

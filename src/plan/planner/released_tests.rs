@@ -106,7 +106,8 @@ fn with_answers(text: &str, root: &Path) -> String {
     let keys = serde_json::json!(campaign);
     crate::settings::toml_text::table("", keys.as_object().unwrap())
         .replace(r#"["auto"]"#, r#"["kv", "txn"]"#)
-        .replace("PGPASSWORD", "CARGO_PKG_NAME")
+        // Its value becomes a secret for all tests of this process, so no other test may have it.
+        .replace("PGPASSWORD", "CARGO_PKG_LICENSE")
 }
 
 /// Plans a campaign without a variant, and with each of its own.
