@@ -64,6 +64,8 @@ kinds! {
     CrashLoop = "crash-loop",
     /// The application has reached a server outside the trial, at this `address`.
     Destination = "destination",
+    /// The application has connected to this `address`, and reached the trial's server instead.
+    Redirected = "redirected",
     /// A connection of the application was stopped, for the reason `why`.
     StoppedConnection = "stopped-connection",
     /// A worker has printed more than its log keeps, as `why` says.

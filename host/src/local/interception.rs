@@ -70,11 +70,7 @@ impl Interception {
     pub fn serve(self) -> io::Result<()> {
         let listener = descriptors::receive(&self.socket)?.ok_or(io::ErrorKind::Unsupported)?;
         let answer = move |call: &libc::seccomp_notif| match &self.disk {
-            _ if renames::calls().contains(&call.data.nr.into()) => {
-                // The call itself then fails, and tells the application why.
-                let _ = renames::prepare(call);
-                Answer::Execute
-            }
+            _ if renames::calls().contains(&call.data.nr.into()) => renames::answer(call),
             Some(point) if libc::c_long::from(call.data.nr) != libc::SYS_connect => {
                 let pids = descendants::find_all().into_iter().map(|process| process.seen.pid);
                 Answer::Return(whole_syncs::answer(call, point, &whole_syncs::mapped_files(pids, point)))

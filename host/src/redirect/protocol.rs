@@ -41,11 +41,17 @@ const ETCD_PATH: &[u8] = &[0x60, 0xa9, 0x24, 0x88, 0x2d, 0x9d, 0xcb, 0x65, 0x71]
 const ETCD_PATHS: [&str; 6] =
     ["/etcdserverpb.", " /v3/kv/", " /v3/lease/", " /v3/watch", " /v3/lock/", " /v2/keys"];
 const CONSUL_PATHS: [&str; 5] = [" /v1/kv/", " /v1/txn", " /v1/session/", " /v1/catalog/", " /v1/agent/"];
-/// The commands that scripts send to Redis as plain lines. Memcached has `set` too, but only in lower case.
-const INLINE_COMMANDS: [&str; 12] = [
-    "AUTH ", "DEL ", "EVAL ", "FLUSH", "HELLO", "INCR", "MULTI", "PING", "SELECT ", "SET ", "flushall",
-    "flushdb",
-];
+/// The commands with which scripts begin that send plain lines to Redis.
+const INLINE_COMMANDS: &str = "append auth client config decr decrby del eval expire flushall flushdb hdel hello hincrby \
+    hset incr incrby info keys lpop lpush mset multi ping publish rpop rpush sadd select set setex setnx shutdown srem \
+    unlink xadd zadd zrem";
+/// Its text protocol has some of the same words.
+const MEMCACHED_PORT: u16 = 11211;
+
+fn is_inline_command(opening: &[u8]) -> bool {
+    let Some(end) = opening.iter().position(u8::is_ascii_whitespace) else { return false };
+    INLINE_COMMANDS.split(' ').any(|command| command.as_bytes().eq_ignore_ascii_case(&opening[..end]))
+}
 
 /// Whether a client's first bytes are a start-up message of PostgreSQL, or ask for TLS or a cancellation.
 pub fn opens_postgres(bytes: &[u8]) -> bool {
@@ -112,8 +118,7 @@ impl Protocol {
             Protocol::MySql | Protocol::Nats => false,
             Protocol::Postgres => opens_postgres(opening),
             Protocol::Redis => {
-                opens_redis(opening)
-                    || INLINE_COMMANDS.iter().any(|word| opening.starts_with(word.as_bytes()))
+                opens_redis(opening) || is_inline_command(opening) && port != Some(MEMCACHED_PORT)
             }
             Protocol::S3 => has("/s3/aws4_request") || has("%2Fs3%2Faws4_request"),
             // The length of a request for a session, and version 0.
@@ -144,7 +149,7 @@ mod tests {
             (Some(Protocol::ZooKeeper), b"\0\0\0\x2d\0\0\0\0\0\0\0\0"),
             (None, b"GET /v1/health HTTP/1.1\r\n"),
             (None, b"DELETE /orders/1 HTTP/1.1\r\n"),
-            (None, b"set key 0 0 1\r\na\r\n"),
+            (Some(Protocol::Redis), b"set a 1\r\n"),
             (None, b"\x16\x03\x01\x02\0\x01"),
         ];
         for (expected, bytes) in openings {
@@ -159,6 +164,8 @@ mod tests {
         let hello = b"\x16\x03\x01\x02\0\x01";
         assert!(Protocol::Redis.is_request(hello, hello, Some(6380)));
         assert!(!Protocol::Redis.is_request(hello, hello, Some(5671)));
+        let line = b"set key 0 0 1\r\n";
+        assert!(!Protocol::Redis.is_request(line, line, Some(MEMCACHED_PORT)));
         assert!(Protocol::MySql.is_greeting(b"\x4a\0\0\0\x0a8.4.0\0"));
         assert!(Protocol::Nats.is_greeting(b"INFO {\"server_id\""));
         assert!(!Protocol::MySql.is_greeting(b"220 mail ESMTP\r\n"));

@@ -2,6 +2,7 @@
 
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::command_run::{CommandRun, Phase};
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::figure::{self, Figure};
 use elenchus_core::history::{History, Malformed};
@@ -31,6 +32,18 @@ impl Checker for Containment {
             return Ok(Verdict::new(self.name(), Validity::Unknown, why));
         }
         let mut verdict = self.0.check(history, budget)?;
+        let has_failed_at_once = CommandRun::all(history)
+            .first()
+            .is_some_and(|(run, _)| run.phase == Phase::Before && run.failure.is_some());
+        if let Some(address) = fields(&notes, NoteKind::Redirected, "address").first()
+            && has_failed_at_once
+            && verdict.validity == Validity::Unknown
+        {
+            verdict.why += &format!(
+                "; {address} led to the trial's new server, and not to yours. If the tests need their own user, database \
+                 or data, create them first, as in `-- sh -c './setup.sh && pytest'`"
+            );
+        }
         if let Some(why) = fields(&notes, NoteKind::CutOutput, "why").into_iter().next() {
             if verdict.validity == Validity::Valid {
                 verdict.validity = Validity::Unknown;

@@ -69,13 +69,16 @@ impl Application {
                 Event::Stopped(destination) => self.note_stopped(format!(
                     "stopped a connection to {destination} before its first request, because that server is of the same \
                      kind as the trial's and may hold your data. Make the application use the variables that `elenchus \
-                     up` prints, or allow that server with --set application.allow-servers={destination}"
+                     up` prints. If every run may write to that server, use --set application.allow-servers={destination}"
                 )),
                 Event::Hidden => self.note_stopped(format!(
                     "stopped a connection, because the kernel did not show where it leads. A container needs \
                      CAP_SYS_PTRACE for that. To let all connections pass, use --set \
                      'application.allow-servers={ANY_SERVER}'"
                 )),
+                Event::Redirected(destination) => {
+                    self.command.record(NoteKind::Redirected.with(vec![("address", destination.to_string())]));
+                }
                 Event::Listens(_) | Event::Opened(_) => {}
             }
         }

@@ -1,12 +1,14 @@
 //! Decides which files an application changes for real, and of which it gets a copy that ends with its trial.
 
 use super::failed_tests;
-use crate::files::file;
+use crate::files::{file, write_whole};
 use crate::plan::TrialSpec;
 use crate::run::launch::{Company, company};
 use crate::settings::application::Application;
 use elenchus_host::local::outside::{Files, OutsideRequest, View};
 use elenchus_host::sharing::Sharing;
+use nix::unistd::geteuid;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -22,6 +24,8 @@ const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 /// The caches of build tools, in the user's home. They are made for concurrent use, and with a copy each trial would
 /// download and compile everything again.
 const CACHES: [&str; 7] = [".cache", ".cargo", ".gradle", ".m2", ".npm", ".rustup", "go/pkg"];
+const CACHE_VARIABLES: [&str; 5] =
+    ["CARGO_HOME", "GOCACHE", "GOMODCACHE", "GRADLE_USER_HOME", "XDG_CACHE_HOME"];
 
 /// The files that the controller keeps for an application. They are removed when this is dropped.
 pub(in crate::run) struct Workspace {
@@ -41,7 +45,7 @@ impl Workspace {
         let view = if is_plain || plan.only_stays_up() { None } else { Some(view(application, &trial)?) };
         if let Some(report) = view.as_ref().and_then(|view| shared_report(application, view)) {
             let why = format!("each trial would write its report to the same {}", report.display());
-            fs::write(directory.join(SHARING), why)?;
+            write_whole(&directory.join(SHARING), why.as_bytes())?;
         }
         let request = OutsideRequest { names: plan.application_processes(), events: events(&trial), view };
         Ok(Some(Workspace { directory, request }))
@@ -85,9 +89,15 @@ fn view(application: &Application, trial: &Path) -> io::Result<View> {
     }
     let others = TEMPORARY.map(PathBuf::from).into_iter().chain([std::env::temp_dir()]).chain(home.clone());
     let mut copied = existing(others.chain([project.clone()]));
+    // Without root, nothing can be changed below another user's directory in the same overlay.
+    let is_own = |directory: &&Path| directory.metadata().is_ok_and(|data| data.uid() == geteuid().as_raw());
+    if !geteuid().is_root() {
+        copied.extend(project.ancestors().filter(is_own).last().map(Path::to_owned));
+    }
     copied.retain(|directory| !shared.iter().any(|path| directory.starts_with(path)));
 
-    let mut caches = existing(home.iter().flat_map(|home| CACHES.map(|cache| home.join(cache))));
+    let moved = CACHE_VARIABLES.into_iter().filter_map(std::env::var_os).map(PathBuf::from);
+    let mut caches = existing(home.iter().flat_map(|home| CACHES.map(|cache| home.join(cache))).chain(moved));
     caches.retain(|cache| *cache != project);
     let real = [shared, caches, vec![trial.to_owned()]].concat();
     // The other trials come and go, while a test runner may be searching the project.
@@ -124,7 +134,7 @@ pub(super) fn report_refusals(files: &Files, trial: &Path) -> io::Result<()> {
     if company() == Company::Alone {
         message!("warning: {}", crate::terminal::in_line(&why));
     }
-    fs::write(directory(trial).join(SHARING), why)
+    write_whole(&directory(trial).join(SHARING), why.as_bytes())
 }
 
 /// What the application of a trial that has ended may have shared with that of another.

@@ -88,6 +88,15 @@ fn another_server_of_the_same_kind_gets_no_request_unless_it_is_allowed() {
 }
 
 #[test]
+fn a_command_that_misses_its_own_data_learns_where_it_was_led() {
+    let Some(project) = with_redis(User::Myself) else { return };
+    let port = crate::common::free_port();
+    let words = format!("test --system redis --set cluster.role.server.ports.client={port}");
+    project.with_script(&words, &format!("redis-cli -p {port} get seeded | grep yes")).expect(2, &[]);
+    expect_why(project.verdicts().expect("command", "unknown"), "led to the trial's new server");
+}
+
+#[test]
 fn a_unix_socket_is_guarded_too() {
     let Some(project) = with_redis(User::Myself) else { return };
     let path = project.store.0.join("dev");

@@ -109,6 +109,31 @@ fn a_test_can_rename_a_directory_of_the_project() {
 }
 
 #[test]
+fn a_test_can_move_files_into_the_project_and_copy_all_of_it() {
+    side_by_side([User::Myself, User::Nobody], |user| {
+        let Some(project) = Project::with_own_files(user) else { return };
+        let replace = r#"python3 -c 'import os, sys; os.replace(*sys.argv[1:])'"#;
+        let script = format!(
+            "new=$(mktemp); echo theirs > $new; {replace} $new settings; grep theirs settings; test ! -e $new; \
+             test -z \"$(find $ELENCHUS_TRIAL_DIR/data -name settings)\"; {ASK} count"
+        );
+        Ended::of(&mut project.at_home(&format!("test campaign.toml {RECORDING}"), &script)).expect(0, &[]);
+        project.expect_own_files();
+    });
+}
+
+#[test]
+fn a_link_out_of_the_project_leads_to_a_copy_too() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    let elsewhere = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("our own directory");
+    fs::write(elsewhere.path().join("photo"), "mine").expect("our own directory");
+    std::os::unix::fs::symlink(elsewhere.path(), project.directory().join("uploads"))
+        .expect("our own directory");
+    project.test(RECORDING, &format!("rm -f uploads/photo; {ASK} count")).expect(0, &[]);
+    assert!(elsewhere.path().join("photo").exists());
+}
+
+#[test]
 fn a_plain_run_leaves_its_report_and_a_copy_has_the_report_read() {
     let Some(project) = Project::with_own_files(User::Myself) else { return };
     let report = r#"<testsuite><testcase name="pays"><failure/></testcase></testsuite>"#;

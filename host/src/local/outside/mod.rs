@@ -49,7 +49,7 @@ pub struct OutsideRequest {
 /// The files that they see. All paths are canonical, and what is said of one holds below it, up to the next.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// The directories of which they get a copy.
+    /// The directories of which they must get a copy. They get one of all others outside the system's, where possible.
     pub copied: Vec<PathBuf>,
     /// The one of those in which other mounts are copied too.
     pub project: PathBuf,
@@ -62,7 +62,7 @@ pub struct View {
 }
 
 impl View {
-    /// Whether a path is in one of the copied directories.
+    /// Whether a path is in one of the directories that must be copied.
     pub fn copies(&self, path: &Path) -> bool {
         self.copied.iter().any(|directory| path.starts_with(directory))
     }

@@ -13,6 +13,11 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
+/// The top-level directories that belong to the kernel, its services or the distribution.
+const SYSTEM: [&str; 10] = ["boot", "dev", "etc", "lost+found", "nix", "proc", "run", "snap", "sys", "usr"];
+/// So deep, as in `/var/lib/postgresql`, are directories copied one by one because of a mount beside them.
+const DEPTH_MAX: usize = 3;
+
 /// What the application sees at a path, and below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layer {
@@ -34,6 +39,7 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
         match layer {
             Layer::Copy => match copy(original, path, &changes.path().join(number.to_string())) {
                 Ok(()) => overlays.push(path),
+                Err(_) if !view.copied.contains(path) && !path.starts_with(&view.project) => {}
                 Err(error) => refusals.push(format!("{} ({error})", path.display())),
             },
             Layer::Real => {
@@ -47,24 +53,48 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
             Layer::Empty => tmpfs(path, 0o755)?,
         }
     }
-    if is_in_user_namespace() {
-        renames::enable(&overlays);
-    }
+    renames::enable(&overlays);
     Ok(refusals)
 }
 
 fn layers(view: &View) -> io::Result<BTreeMap<PathBuf, Layer>> {
+    let mounts = mount_points()?;
+    let tops = subdirectories(Path::new("/")).filter(|top| !SYSTEM.iter().any(|name| top.ends_with(name)));
+    let mut copied = Vec::from_iter(tops.flat_map(|top| without_mounts(top, &mounts, DEPTH_MAX)));
+    copied.retain(|directory| !view.real.iter().any(|real| directory.starts_with(real)));
+    copied.extend(view.copied.clone());
+    let is_covered = |path: &PathBuf| copied.iter().any(|directory| path.starts_with(directory));
+
     let mut layers = BTreeMap::new();
     // An overlay shows neither the mounts below it, nor the servers behind its sockets.
-    for point in mount_points()?.into_iter().filter(|point| view.copies(point)) {
+    for point in mounts.into_iter().filter(is_covered) {
         let is_of_project = point.starts_with(&view.project) && point.is_dir();
         layers.insert(point, if is_of_project { Layer::Copy } else { Layer::Real });
     }
-    layers.extend(sockets().into_iter().filter(|path| view.copies(path)).map(|path| (path, Layer::Real)));
-    layers.extend(view.copied.iter().map(|path| (path.clone(), Layer::Copy)));
+    layers.extend(sockets().into_iter().filter(is_covered).map(|path| (path, Layer::Real)));
+    layers.extend(copied.iter().map(|path| (path.clone(), Layer::Copy)));
+    // A test that copies its project would otherwise copy that copy too, without end.
+    layers.insert(view.changes.clone(), Layer::Empty);
     layers.extend(view.hidden.iter().map(|path| (path.clone(), Layer::Empty)));
     layers.extend(view.real.iter().map(|path| (path.clone(), Layer::Real)));
     Ok(layers)
+}
+
+fn subdirectories(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path())
+}
+
+/// The directory, or else those of its parts that have no mount in them. Only root could copy any other.
+fn without_mounts(directory: PathBuf, mounts: &[PathBuf], depth: usize) -> Vec<PathBuf> {
+    if !mounts.iter().any(|point| point.starts_with(&directory) && *point != directory) {
+        return vec![directory];
+    }
+    if depth == 1 {
+        return Vec::new();
+    }
+    let parts = subdirectories(&directory).filter(|part| !mounts.contains(part));
+    parts.flat_map(|part| without_mounts(part, mounts, depth - 1)).collect()
 }
 
 /// The Unix sockets of this machine's servers.

@@ -41,6 +41,10 @@ pub(super) fn dial(destination: &Destination, client: &Socket) -> io::Result<Soc
     match destination {
         Destination::Tcp(address) => {
             let server = Socket::new(Domain::for_address(*address), Type::STREAM, None)?;
+            let source = client.local_addr()?.as_socket().map(|bound| bound.ip().to_canonical());
+            if let Some(ip) = source.filter(|ip| !ip.is_unspecified()) {
+                server.bind(&SocketAddr::new(ip, 0).into())?;
+            }
             server.connect_timeout(&(*address).into(), DIAL_MAX)?;
             server.set_tcp_nodelay(true)?;
             Ok(server)

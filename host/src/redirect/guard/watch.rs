@@ -10,15 +10,18 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 
 /// The most destinations that one guard reports.
 const REPORTED_MAX: usize = 100;
+/// Every program uses these to look up names and users, so they are not worth reporting.
+const SYSTEM_SOCKETS: [&str; 4] = ["/run/dbus", "/run/nscd", "/run/systemd", "/var/lib/sss"];
 
 /// A guard at work.
 pub(in crate::redirect) struct Watch {
     guard: Guard,
     entrances: Entrances,
+    first_redirection: Once,
     state: Mutex<State>,
 }
 
@@ -33,7 +36,12 @@ impl Watch {
     pub fn new(guard: &Guard) -> io::Result<Arc<Watch>> {
         let events = Events::open(&guard.events)?;
         let state = Mutex::new(State { events, servers: BTreeSet::new(), passed: BTreeSet::new() });
-        Ok(Arc::new(Watch { guard: guard.clone(), entrances: Entrances::default(), state }))
+        Ok(Arc::new(Watch {
+            guard: guard.clone(),
+            entrances: Entrances::default(),
+            first_redirection: Once::new(),
+            state,
+        }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -78,6 +86,7 @@ impl Watch {
         }
         if let Some(instead) = self.instead_of_usual(&destination) {
             self.vouch_for(&socket);
+            self.first_redirection.call_once(|| self.state().events.write(&Event::Redirected(destination)));
             return Answer::Return(connect_instead(&socket, instead.into()));
         }
         let may_be_of_system = match (self.guard.protocol, &destination) {
@@ -151,13 +160,10 @@ impl Watch {
         })
     }
 
-    /// Every program uses some of the machine's Unix sockets, so only TCP is worth reporting.
     fn note_passed(&self, destination: &Destination) {
         let State { events, passed, .. } = &mut *self.state();
-        if matches!(destination, Destination::Tcp(_))
-            && passed.len() < REPORTED_MAX
-            && passed.insert(destination.clone())
-        {
+        let is_ordinary = matches!(destination, Destination::Unix(path) if SYSTEM_SOCKETS.iter().any(|it| path.starts_with(it)));
+        if !is_ordinary && passed.len() < REPORTED_MAX && passed.insert(destination.clone()) {
             events.write(&Event::Passed(destination.clone()));
         }
     }
