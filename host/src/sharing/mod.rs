@@ -80,11 +80,13 @@ mod tests {
         let harmless =
             "cat ../old; echo > a; mv a b; rm b; mkdir -p $PWD/c/d; echo > /dev/null; mkdir ../__pycache__";
         assert_eq!(watched(harmless), Sharing::Nothing);
+        assert_eq!(watched("mkdir ../go-build ../go-build123"), Sharing::Nothing);
         for (script, name) in [
             ("echo >> ../old", "old"),
             ("ln -s ../old link; echo > link", "old"),
             ("echo > a; mv a ../moved", "moved"),
             ("mkdir ../lock", "lock"),
+            ("mkdir ../go-builder", "go-builder"),
             ("cd ..; rm old", "old"),
         ] {
             let Sharing::Something(what) = watched(script) else { panic!("{script} was not noticed") };

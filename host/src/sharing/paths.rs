@@ -1,5 +1,6 @@
 //! Decides whether a path that a process uses would be the same file for a process of another trial.
 
+use std::ffi::OsStr;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -17,8 +18,6 @@ const HARMLESS_PLACES: [&str; 11] = [
     "/run/systemd/resolve",
     "/run/systemd/userdb",
 ];
-/// How the directories begin that Python, the JVM and Go keep for all their processes.
-const RUNTIME_DIRECTORIES: [&str; 3] = ["__pycache__", "hsperfdata_", "go-build"];
 
 /// The real path, unless it is harmless, in one of the `own` directories, or private to this thread's mount namespace.
 pub(super) fn shared(thread: u32, path: &Path, own: &[PathBuf]) -> Option<PathBuf> {
@@ -50,10 +49,15 @@ fn without_links(path: &Path) -> Option<PathBuf> {
 }
 
 fn is_harmless(path: &Path) -> bool {
-    let is_of_runtime = |part: &std::ffi::OsStr| {
-        RUNTIME_DIRECTORIES.iter().any(|start| part.as_encoded_bytes().starts_with(start.as_bytes()))
-    };
     HARMLESS_PLACES.iter().any(|place| path.starts_with(place))
         || path.iter().any(is_of_runtime)
         || path.metadata().is_ok_and(|data| data.file_type().is_char_device())
+}
+
+/// Whether it names a directory that Python, the JVM or Go keeps for all its processes.
+fn is_of_runtime(name: &OsStr) -> bool {
+    let name = name.as_encoded_bytes();
+    // Go's cache is `go-build`, and its temporary directories add a number.
+    let is_of_go = name.strip_prefix(b"go-build").is_some_and(|rest| rest.iter().all(u8::is_ascii_digit));
+    is_of_go || name == b"__pycache__" || name.starts_with(b"hsperfdata_")
 }
