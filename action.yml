@@ -27,7 +27,7 @@ runs:
       shell: bash
       run: '"$GITHUB_ACTION_PATH/packaging/action" key'
     - if: inputs.archive == ''
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v6
       id: cache
       with:
         path: ${{ runner.temp }}/elenchus
@@ -38,7 +38,7 @@ runs:
         ARCHIVE: ${{ inputs.archive }}
     # Saved now, because a job that finds a violation fails.
     - if: inputs.archive == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v6
       with:
         path: ${{ runner.temp }}/elenchus
         key: ${{ steps.sources.outputs.key }}
@@ -60,7 +60,7 @@ runs:
       env:
         STORE: ${{ steps.run.outputs.store }}
     - if: always() && steps.pack.outputs.path != ''
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}-${{ steps.run.outputs.id }}
         path: ${{ steps.pack.outputs.path }}

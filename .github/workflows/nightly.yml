@@ -19,11 +19,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --privileged --init --cgroupns=host
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: |
           git config --global --add safe.directory "$PWD"
           # The runner's kernel forbids network namespaces without root.
