@@ -1,0 +1,226 @@
+"""Describes errors, and watches them being raised to learn the causes that Python does not record.
+
+Only descriptions are kept. An error would keep its frames alive, and so change when a connection is closed.
+"""
+
+from __future__ import annotations
+
+import sys
+from _thread import get_ident
+from errno import errorcode
+
+from _elenchus_events import harmless, places, project_path, stack, suite
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from types import CodeType, FrameType
+
+    from _elenchus_events import Fields
+
+# Of the ids of `sys.monitoring`, 0 to 2 and 5 are reserved, and Hypothesis takes 3.
+MONITORING_ID = 4
+
+_MAX_CHAIN = 8
+_MAX_MESSAGE = 1000
+_MAX_TRACE_LINES = 40
+_MAX_EARLIER_ERRORS = 32
+# A shorter text could be part of another message by chance.
+_MIN_QUOTE = 8
+# The attributes that the plugin adds to an error.
+_FROM_SOCKET = "_elenchus_is_from_socket"
+_PHASE = "_elenchus_phase"
+# Programs raise these all the time, for control flow.
+_ROUTINE = (LookupError, AttributeError, StopIteration, StopAsyncIteration, BlockingIOError, ValueError, TypeError)
+
+# For each thread whose last read found its socket closed: the functions that were reading.
+# None stands for an event loop, which reads on behalf of functions that are not on the stack.
+_readers: dict[int, set[CodeType] | None] = {}
+
+
+@harmless
+def describe(error: BaseException, phase: str | None) -> list[Fields]:
+    """Returns the failure that `error` stands for, or one for each member if it is a group."""
+    phase = vars(error).get(_PHASE, phase)
+    return [
+        {"phase": phase, "frames": places(lines), "trace": _trace(member), "chain": _chain_with_quotes(member)}
+        for member, lines in _members(error, [])
+    ]
+
+
+def describe_text(message: str, phase: str | None) -> list[Fields]:
+    return [{"phase": phase, "frames": [], "chain": [{"types": [], "message": _plain(message)}]}]
+
+
+def _group(error: BaseException) -> list[BaseException]:
+    # Before Python 3.11, a package provides this class.
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
+    return list(getattr(error, "exceptions", ())) if is_group else []
+
+
+def _members(
+    error: BaseException, outer: list[tuple[FrameType, int]]
+) -> Iterator[tuple[BaseException, list[tuple[FrameType, int]]]]:
+    """Yields each error that is not a group, with its lines from the innermost to the outermost."""
+    lines = list(outer)
+    traceback = error.__traceback__
+    while traceback is not None:
+        lines.insert(0, (traceback.tb_frame, traceback.tb_lineno))
+        traceback = traceback.tb_next
+    members = _group(error)
+    if not members:
+        yield error, lines
+    for member in members:
+        yield from _members(member, lines)
+
+
+@harmless
+def _trace(error: BaseException) -> str:
+    from traceback import format_exception
+
+    # The runner's frames come first, and tell the user nothing.
+    start = error.__traceback__
+    while start is not None and not project_path(start.tb_frame.f_code.co_filename):
+        start = start.tb_next
+    parts = format_exception(type(error), error, start or error.__traceback__, chain=False)
+    lines = "".join(part for part in parts if "/_elenchus_" not in part).splitlines()
+    if len(lines) > _MAX_TRACE_LINES:
+        half = _MAX_TRACE_LINES // 2
+        lines = [*lines[:half], "  ...", *lines[1 - half :]]
+    return "\n".join(_plain(line) for line in lines)
+
+
+def _causes(error: BaseException) -> list[BaseException]:
+    """Returns `error` and its causes, including those that `raise ... from None` hides."""
+    found = [error]
+    for effect in found:
+        for cause in (effect.__cause__, *_group(effect), effect.__context__):
+            if cause is not None and len(found) < _MAX_CHAIN and all(cause is not other for other in found):
+                found.append(cause)
+    return found
+
+
+def _chain_with_quotes(error: BaseException) -> list[Fields]:
+    causes = _causes(error)
+    chain = [_link(cause) for cause in causes]
+    text = "\n".join(_text(cause) or "" for cause in causes)
+    for quote, links in reversed(suite.earlier_errors):
+        if quote in text and links[0] not in chain:
+            chain += [link for link in links if link not in chain]
+    return chain[:_MAX_CHAIN]
+
+
+def _link(error: BaseException) -> Fields:
+    kinds = [kind for kind in type(error).__mro__ if kind not in (BaseException, object)] or [BaseException]
+    return {
+        "types": [f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.") for kind in kinds],
+        "message": _plain(_text(error) or ""),
+        "code": _code(error),
+        "is_from_socket": vars(error).get(_FROM_SOCKET),
+    }
+
+
+@harmless
+def _text(error: BaseException) -> str:
+    return str(error)
+
+
+def _plain(text: str) -> str:
+    if "\x1b" in text:
+        from re import sub
+
+        text = sub(r"\x1b\[[0-9;]*[A-Za-z]", "", text)
+    return text[:_MAX_MESSAGE]
+
+
+@harmless
+def _code(error: BaseException) -> str | None:
+    if isinstance(error, OSError) and error.errno and error.errno in errorcode and type(error).__module__ != "ssl":
+        return errorcode[error.errno]
+    if type(error).__module__ == "builtins":
+        return None
+    first = error.args[0] if error.args else None
+    # pg8000 passes the fields of the server's message, and MySQL's drivers pass a number and a text.
+    from_arguments = first.get("C") if isinstance(first, dict) else first if isinstance(first, int) else None
+    candidates = (from_arguments, getattr(error, "sqlstate", None), getattr(error, "pgcode", None))
+    return next((str(code) for code in candidates if code), None)
+
+
+def watch_raised_errors() -> None:
+    if sys.hexversion >= 0x030C0000:
+        sys.monitoring.use_tool_id(MONITORING_ID, "elenchus")
+        sys.monitoring.register_callback(MONITORING_ID, sys.monitoring.events.RAISE, _on_raise)
+        sys.monitoring.set_events(MONITORING_ID, sys.monitoring.events.RAISE)
+
+
+def _on_raise(code: CodeType, _offset: int, error: BaseException) -> None:
+    """Runs for each frame that an error passes through."""
+    if _readers:
+        _attribute_to_closed_socket(code, error)
+    if not issubclass(type(error), _ROUTINE) and project_path(code.co_filename):
+        _remember(error)
+
+
+@harmless
+def _remember(error: BaseException) -> None:
+    # Printing other arguments could have an effect: a Django query set would query the database.
+    is_printable = all(isinstance(part, (str, bytes, int, dict, OSError, type(None))) for part in error.args)
+    if not isinstance(error, Exception) or isinstance(error, AssertionError) or not is_printable:
+        return
+    # The first line of the longest argument appears in both the `str` and the `repr` of an error.
+    texts = [part for part in error.args if isinstance(part, str)] or [str(error)]
+    quote = max(texts, key=len).partition("\n")[0]
+    entry = (quote, [_link(cause) for cause in _causes(error)])
+    if len(quote) >= _MIN_QUOTE and suite.earlier_errors[-1:] != [entry]:
+        suite.earlier_errors.append(entry)
+        del suite.earlier_errors[:-_MAX_EARLIER_ERRORS]
+
+
+def note_phase(error: BaseException, phase: str) -> None:
+    """Notes the phase of an error that the runner reports in a later phase."""
+    vars(error)[_PHASE] = phase
+
+
+def note_socket_error(error: BaseException) -> None:
+    vars(error)[_FROM_SOCKET] = True
+
+
+def note_socket_in_use() -> None:
+    _readers.pop(get_ident(), None)
+
+
+@harmless
+def note_socket_closed() -> None:
+    """Notes the functions whose next error is about this: a closed socket itself raises none."""
+    readers: set[CodeType] = set()
+    is_read_directly = True
+    for frame in stack(sys._getframe()):
+        module = frame.f_globals.get("__name__", "")
+        if module == "asyncio.selector_events":
+            _readers[get_ident()] = None
+            return
+        if project_path(frame.f_code.co_filename):
+            # If a library did the reading and raised nothing, the end of the stream was expected.
+            if is_read_directly:
+                readers.add(frame.f_code)
+            break
+        readers.add(frame.f_code)
+        is_read_directly &= module in ("socket", "ssl") or module.startswith("_elenchus_")
+    _readers[get_ident()] = readers
+
+
+@harmless
+def _attribute_to_closed_socket(code: CodeType, error: BaseException) -> None:
+    thread = get_ident()
+    if thread not in _readers or not isinstance(error, Exception) or isinstance(error, (AssertionError, *_ROUTINE)):
+        return
+    readers = _readers[thread]
+    is_from_reader = not project_path(code.co_filename) if readers is None else code in readers
+    if is_from_reader:
+        note_socket_error(error)
+    # asyncio's `readline` catches its own error, and leaves it to the driver to raise one.
+    if "/asyncio/streams.py" in code.co_filename:
+        return
+    # Once the project has seen another error, the read is over.
+    if is_from_reader or project_path(code.co_filename):
+        del _readers[thread]

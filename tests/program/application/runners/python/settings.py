@@ -1,0 +1,3 @@
+"""Django needs a settings module, even for tests without a database."""
+
+SECRET_KEY = "sample"
