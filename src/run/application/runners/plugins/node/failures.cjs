@@ -1,0 +1,132 @@
+// @ts-check
+// Describes a thrown value as the `failures` of an event.
+"use strict";
+
+const { stripVTControlCharacters } = require("node:util");
+const { framesInTrace } = require("./frames.cjs");
+const { earlierOfSameDriver, isFromSocket, quotedIn } = require("./socket-errors.cjs");
+
+const MAX_CHAIN = 8;
+const MAX_MEMBERS = 16;
+const MAX_MESSAGE = 1000;
+const MAX_TRACE_LINES = 40;
+// A listener that throws one of these has a bug, even if a broken socket called it.
+const BUGS = ["AssertionError", "RangeError", "ReferenceError", "SyntaxError", "TypeError"];
+
+/**
+ * @typedef {"setup" | "call" | "teardown"} Phase
+ * @typedef {{ types: string[], message: string, code?: string, is_from_socket?: true }} Link
+ * @typedef {{ phase?: Phase, frames: string[], trace?: string, chain: Link[] }} Failure
+ */
+
+/**
+ * The errors that some event describes already.
+ * @type {WeakSet<object>}
+ */
+const described = new WeakSet();
+
+/**
+ * `instanceof Error` is false for the errors of another realm, such as a test file under Jest.
+ * @param {unknown} value
+ * @returns {value is Record<string, any>}
+ */
+function isObject(value) {
+  return typeof value === "object" && value !== null;
+}
+
+/** @param {Record<string, any>} error */
+function typesOf(error) {
+  const types = [];
+  for (let level = Object.getPrototypeOf(error); level; level = Object.getPrototypeOf(level)) {
+    types.push(level.constructor?.name);
+  }
+  // Some libraries only set `name`, and a serialized error has nothing else.
+  if (!types.includes(error.name)) types.unshift(error.name);
+  const jest = types.indexOf("JestAssertionError");
+  if (jest >= 0) types.splice(jest + 1, 0, "AssertionError");
+  return [...new Set(types)].filter((type) => typeof type === "string" && type && type !== "Object");
+}
+
+/** @param {unknown} error */
+function messageOf(error) {
+  return stripVTControlCharacters(String(isObject(error) ? (error.message ?? "") : error));
+}
+
+/**
+ * @param {unknown} error
+ * @returns {Link}
+ */
+function linkOf(error) {
+  const message = messageOf(error).slice(0, MAX_MESSAGE);
+  if (!isObject(error)) return { types: [], message };
+  described.add(error);
+  const types = typesOf(error);
+  const hasCode = typeof error.code === "string" || typeof error.code === "number";
+  const isBug = types.some((type) => BUGS.includes(type));
+  return {
+    types,
+    message,
+    code: hasCode ? String(error.code) : undefined,
+    is_from_socket: !isBug && isFromSocket(error) ? true : undefined,
+  };
+}
+
+/** @param {unknown} error */
+function causeOf(error) {
+  if (!isObject(error)) return quotedIn(messageOf(error));
+  if (error.cause && error.cause !== error.message) return error.cause;
+  // `assert.ifError`, `assert.doesNotReject` and `assert.rejects` keep the unwanted error here.
+  if (typeof error.actual?.stack === "string") return error.actual;
+  if (typeof error.errors?.[0]?.stack === "string") return error.errors[0];
+  if (isFromSocket(error)) return undefined;
+  // An error with a type or a code of its own, such as a duplicate key, needs no explanation.
+  const isPlain = error.code === undefined && typesOf(error).join() === "Error";
+  return quotedIn(messageOf(error)) ?? (isPlain ? earlierOfSameDriver(error) : undefined);
+}
+
+/** @param {unknown} error */
+function chainOf(error) {
+  const chain = [error];
+  while (chain.length < MAX_CHAIN) {
+    const cause = causeOf(chain.at(-1));
+    if (cause === undefined || chain.includes(cause)) break;
+    chain.push(cause);
+  }
+  return chain.map(linkOf);
+}
+
+/**
+ * Returns the members of an `AggregateError`, or else the value itself.
+ * @param {unknown} error
+ * @returns {unknown[]}
+ */
+function membersOf(error) {
+  if (!isObject(error) || !typesOf(error).includes("AggregateError") || !(error.errors?.length > 0)) return [error];
+  described.add(error);
+  return error.errors.slice(0, MAX_MEMBERS);
+}
+
+/**
+ * @param {unknown} thrown
+ * @param {Phase} [phase]
+ * @param {string} [type] A type that the runner's state implies, but that the error lacks.
+ * @returns {Failure[]}
+ */
+function failuresOf(thrown, phase, type) {
+  return membersOf(thrown).map((error) => {
+    const stack = isObject(error) && typeof error.stack === "string" ? stripVTControlCharacters(error.stack) : "";
+    const lines = stack.split("\n").filter((line) => !line.includes(__dirname));
+    const chain = chainOf(error);
+    const { types } = chain[0];
+    if (type && !types.includes(type)) types.unshift(type);
+    const trace = lines.slice(0, MAX_TRACE_LINES).map((line) => line.slice(0, MAX_MESSAGE));
+    return { phase, frames: framesInTrace(stack), trace: trace.join("\n") || undefined, chain };
+  });
+}
+
+/** @param {unknown} error */
+function isDescribed(error) {
+  return isObject(error) && described.has(error);
+}
+
+module.exports = { failuresOf, isDescribed, membersOf };

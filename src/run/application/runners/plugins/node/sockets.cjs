@@ -1,0 +1,106 @@
+// @ts-check
+// Observes outgoing connections: reports who writes to them, and notices when they break.
+"use strict";
+
+const { createHook, executionAsyncResource } = require("node:async_hooks");
+const { Socket } = require("node:net");
+const { before, report } = require("./events.cjs");
+const { captureStack, framesInStack } = require("./frames.cjs");
+const { dispatchSocketFailure } = require("./socket-errors.cjs");
+const { currentCaller } = require("./tests.cjs");
+
+/** @type {WeakMap<Socket, { isBroken?: boolean, lastSend?: string }>} */
+const connections = new WeakMap();
+/**
+ * The stacks that scheduled the pending `nextTick` and `setImmediate` callbacks.
+ * @type {WeakMap<object, { type: string, stack: { stack?: unknown } }>}
+ */
+const origins = new WeakMap();
+
+const originHook = createHook({
+  init(_id, type, _trigger, resource) {
+    if (type !== "TickObject" && type !== "Immediate") return;
+    try {
+      origins.set(resource, { type, stack: captureStack() });
+    } catch {
+      // An exception in an async hook would end the process.
+    }
+  },
+  trackPromises: false,
+});
+
+/**
+ * Returns the state of an outgoing connection. Pipes and accepted connections have none.
+ * @param {Socket} socket
+ */
+function connectionOf(socket) {
+  // A driver that upgrades a connection to TLS never calls `connect` on the new socket.
+  if ("encrypted" in socket && !("server" in socket && socket.server) && !connections.has(socket)) {
+    connections.set(socket, {});
+  }
+  return connections.get(socket);
+}
+
+/**
+ * Returns the project's places that caused the current write.
+ * @param {number} chunks
+ */
+function senderFrames(chunks) {
+  const frames = framesInStack(captureStack());
+  const origin = origins.get(executionAsyncResource());
+  if (frames.length > 0 || !origin) return frames;
+  // Drivers use `setImmediate` to batch the commands of several callers, and only the first is known.
+  if (origin.type === "Immediate" && chunks > 1) return [];
+  return framesInStack(origin.stack);
+}
+
+/**
+ * @param {Socket} socket
+ * @param {number} chunks
+ */
+function reportSend(socket, chunks) {
+  const connection = connectionOf(socket);
+  if (!connection) return;
+  const frames = senderFrames(chunks);
+  const send = { ...currentCaller(), frames: frames.length > 0 ? frames : undefined };
+  const reportIfNew = () => {
+    const port = socket.localPort;
+    const text = JSON.stringify([port, send]);
+    if (port && text !== connection.lastSend) report("send", { port, ...send });
+    connection.lastSend = text;
+  };
+  // The port is known once the socket is connected. Node.js holds the bytes back until then.
+  if (socket.connecting) socket.prependOnceListener("connect", reportIfNew);
+  else reportIfNew();
+}
+
+/**
+ * Tells whether an event means that the socket failed, or that its peer closed it first.
+ * @param {Socket} socket
+ * @param {string | symbol} event
+ */
+function isFailure(socket, event) {
+  if (event !== "error" && event !== "end" && event !== "close") return false;
+  const connection = connectionOf(socket);
+  if (!connection) return false;
+  connection.isBroken ||= event === "error" || (event === "end" && !socket.writableEnded);
+  return connection.isBroken;
+}
+
+function install() {
+  before(Socket.prototype, "connect", (socket) => {
+    connections.set(socket, {});
+    // Processes that open no connection do not pay for this hook.
+    originHook.enable();
+  });
+  before(Socket.prototype, "_write", (socket) => reportSend(socket, 1));
+  before(Socket.prototype, "_writev", (socket, chunks) => reportSend(socket, chunks.length));
+
+  const parent = Object.getPrototypeOf(Socket.prototype);
+  Socket.prototype.emit = function (/** @type {string | symbol} */ event, /** @type {unknown[]} */ ...args) {
+    if (!isFailure(this, event)) return parent.emit.call(this, event, ...args);
+    return dispatchSocketFailure(parent.emit.bind(this, event, ...args), args[0]);
+  };
+}
+
+module.exports = { install };

@@ -1,0 +1,23 @@
+// One test for each outcome that Elenchus must tell apart under Vitest.
+import { beforeEach, expect, test } from "vitest";
+import shop from "./shop.js";
+
+beforeEach(() => shop.open());
+
+test("pass", async () => {
+  expect(await shop.count("pass")).toBeGreaterThan(0);
+});
+
+test.skip("skip", () => {});
+
+test("assertion", async () => {
+  expect(await shop.count("assertion")).toBe(0);
+});
+
+test("lost connection", async () => {
+  expect(await shop.count("lost")).toBeGreaterThan(0);
+});
+
+test("programming error", () => {
+  shop.total({});
+});
