@@ -1,0 +1,71 @@
+package elenchus.agent;
+
+import java.io.PrintWriter;
+import java.io.StringWriter;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Collectors;
+
+/** Describes an exception as the {@code failures} of an event. */
+final class Failures {
+    private static final int MAX_CHAIN = 8;
+    private static final int MAX_MESSAGE = 1000;
+    private static final int MAX_TRACE_LINES = 40;
+
+    private Failures() {}
+
+    static List<Json> of(Throwable error, String phase) {
+        // This is the group that `assertAll` throws.
+        if (property(error, "org.opentest4j.MultipleFailuresError", "getFailures") instanceof List<?> members
+                && !members.isEmpty()) {
+            return members.stream().flatMap(member -> of((Throwable) member, phase).stream()).toList();
+        }
+        return List.of(new Json()
+                .put("phase", phase)
+                .put("frames", Frames.of(error.getStackTrace()))
+                .put("trace", traceOf(error))
+                .put("chain", chainOf(error)));
+    }
+
+    private static String traceOf(Throwable error) {
+        StringWriter trace = new StringWriter();
+        error.printStackTrace(new PrintWriter(trace));
+        return trace.toString().lines().limit(MAX_TRACE_LINES).map(Failures::clean).collect(Collectors.joining("\n"));
+    }
+
+    private static List<Json> chainOf(Throwable error) {
+        List<Json> chain = new ArrayList<>();
+        for (Throwable link = error; link != null && chain.size() < MAX_CHAIN; link = link.getCause()) {
+            String message = link.getMessage();
+            chain.add(new Json()
+                    .put("types", typesOf(link))
+                    .put("message", message == null ? "" : clean(message))
+                    .put("code", property(link, "java.sql.SQLException", "getSQLState")));
+        }
+        return chain;
+    }
+
+    private static List<String> typesOf(Throwable error) {
+        List<String> types = new ArrayList<>();
+        for (Class<?> type = error.getClass(); type != Object.class; type = type.getSuperclass()) {
+            types.add(type.getName());
+        }
+        return types;
+    }
+
+    /** Calls a getter of a type that the boot class loader does not know. Returns null for any other type. */
+    private static Object property(Throwable error, String typeName, String getter) {
+        try {
+            Class<?> type = Class.forName(typeName, false, error.getClass().getClassLoader());
+            return type.isInstance(error) ? type.getMethod(getter).invoke(error) : null;
+        } catch (ReflectiveOperationException unknownType) {
+            return null;
+        }
+    }
+
+    /** Removes colours, and limits the length. */
+    private static String clean(String text) {
+        String plain = text.replaceAll("\\e\\[[0-9;]*m", "");
+        return plain.substring(0, Math.min(plain.length(), MAX_MESSAGE));
+    }
+}
