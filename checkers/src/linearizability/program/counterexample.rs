@@ -73,11 +73,11 @@ fn plain(class: String, key: Option<&str>, failed: &Recorded, text: String) -> A
 pub(super) fn find(
     key: Option<&str>,
     operations: &[&Recorded],
-    contest: &Contest,
+    (contest, failed): (&Contest, &Task),
     session: &mut Session<'_>,
     needs_evidence: impl FnOnce(&str) -> bool,
 ) -> Result<Counterexample, Stop> {
-    let order = Order::of(operations, contest);
+    let order = Order::of(operations, contest, failed);
     let decisive = order.decisive_update(session)?;
     let failed = operations[order.failed.at as usize];
     let class = class(failed, decisive.is_some());
@@ -137,7 +137,7 @@ pub(super) fn find(
 }
 
 impl<'k> Order<'k> {
-    fn of(operations: &'k [&'k Recorded], contest: &'k Contest) -> Order<'k> {
+    fn of(operations: &'k [&'k Recorded], contest: &'k Contest, failed: &'k Task) -> Order<'k> {
         let timeline = &contest.timeline;
         let (updates, states) = contest.refutation().longest_order();
         Order {
@@ -145,7 +145,7 @@ impl<'k> Order<'k> {
             timeline,
             updates: updates.iter().map(|task| timeline.task(*task)).collect(),
             states,
-            failed: contest.failed_task(),
+            failed,
         }
     }
 

@@ -5,8 +5,8 @@ use super::contest::Contest;
 use super::counterexample::{self, Counterexample};
 use super::search::Progress;
 use super::session::{Session, Stop, Variant};
-use super::timeline::{Slots, Timeline, TooConcurrent};
-use super::{partial_results, scrutiny};
+use super::timeline::{Slots, Task, Timeline, TooConcurrent};
+use super::{blame, partial_results, scrutiny};
 use crate::linearizability::verdict::ANOMALIES_MAX;
 use crate::linearizability::{Answer, Spent};
 use elenchus_core::budget::Budget;
@@ -98,16 +98,16 @@ pub(super) fn decide<'s, 'h: 's>(
             }
             scrutiny::refuse_neglected_timeouts(&contest, effort.is_read, session)?;
             let may_be_shown = explained < ANOMALIES_MAX || effort.budget.needs_every_class();
+            let failed = blame::culprit(&contest, session)?;
             record_violation(
                 keys[at],
-                &contest,
+                (&contest, failed),
                 may_be_shown && !effort.budget.evidence_max.is_zero(),
                 session,
             )?;
             explained += 1;
             if effort.pass == Pass::AfterViolations {
                 // The operation may then have had any effect or none, so its wrong result causes no further violation.
-                let failed = contest.failed_task();
                 let indeterminate = session.vary(failed.operation, Variant::Indeterminate);
                 next.push((at, contest.timeline.without_result(failed, indeterminate)));
             }
@@ -136,17 +136,17 @@ fn contests(
 
 fn record_violation(
     key: &mut Key<'_>,
-    contest: &Contest,
+    (contest, failed): (&Contest, &Task),
     needs_evidence: bool,
     session: &mut Session<'_>,
 ) -> Result<(), Stop> {
     let is_new = |class: &str| key.counterexamples.iter().all(|known| known.anomaly.class != class);
     let is_shown = |class: &str| needs_evidence && is_new(class);
-    let found = counterexample::find(key.name.as_deref(), &key.operations, contest, session, is_shown)?;
+    let found =
+        counterexample::find(key.name.as_deref(), &key.operations, (contest, failed), session, is_shown)?;
     if is_new(&found.anomaly.class) {
         key.counterexamples.push(found);
     }
-    let failed = contest.failed_task();
     key.answer.get_or_insert(Answer::Refuted { failed: failed.at as usize, at: failed.done });
     Ok(())
 }

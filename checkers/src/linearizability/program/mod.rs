@@ -11,9 +11,11 @@
 //! | `group` | many keys in one session |
 //! | `scrutiny` | finds the mistakes of a model that would make its verdict wrong |
 //! | `results`, `made_up` | find the functions whose results a model should check, but does not |
+//! | `blame` | the operation to which a violation is attributed |
 //! | `counterexample` | a few operations of a refuted key, and the states between them |
 //! | `conclusion` | the verdict |
 
+mod blame;
 mod calls;
 mod conclusion;
 mod contest;

@@ -204,12 +204,17 @@ fn a_violation_is_found_among_many_keys_and_timeouts() {
 
 /// The classes that a check finds if some are accepted. The operations run one after the other.
 fn all_classes(operations: &[(&str, i64, i64)]) -> Vec<String> {
+    classes_with_returns(operations, |at| 2 * at + 1)
+}
+
+/// Each operation is called at twice its position, and `done` says when it returns.
+fn classes_with_returns(operations: &[(&str, i64, i64)], done: fn(u32) -> u32) -> Vec<String> {
     let recorded = |(&(f, argument, result), at): (&(&str, i64, i64), u32)| Recorded {
         process: Process(0),
         op: Call { f: f.into(), key: None, value: Value::Int(argument), partial: None },
         outcome: Outcome::Ok(Value::Int(result)),
         call: 2 * at,
-        done: 2 * at + 1,
+        done: done(at),
         called: Time::ZERO,
         ended: None,
     };
@@ -237,6 +242,15 @@ fn a_wrong_result_is_not_blamed_on_later_operations() {
     for count in [1, 2] {
         assert_eq!(all_classes(&[("add", 1, 1), ("add", 1, 1), ("read", 0, count)]), ["stale-add-result"]);
     }
+}
+
+#[test]
+fn a_wrong_result_is_not_blamed_on_an_operation_that_sees_its_effect_before_it_returns() {
+    let slow_add = |at| [1, 7, 5][at as usize];
+    let classes =
+        |count| classes_with_returns(&[("write", 1, 1), ("add", 1, 9), ("read", 0, count)], slow_add);
+    assert_eq!(classes(2), ["impossible-add-result"]);
+    assert_eq!(classes(0), ["impossible-add-result", "stale-read-result"]);
 }
 
 #[test]
