@@ -77,7 +77,7 @@ async fn refuse(stream: TcpStream) {
     const WHY: &str =
         "this store belongs to another user, who can share it with `elenchus serve --allow-host NAME`";
     let service =
-        service_fn(async |_| Ok::<_, Infallible>(response::error(StatusCode::FORBIDDEN, WHY.to_owned())));
+        service_fn(|_| async { Ok::<_, Infallible>(response::error(StatusCode::FORBIDDEN, WHY.to_owned())) });
     let _ =
         http1::Builder::new().timer(TokioTimer::new()).serve_connection(TokioIo::new(stream), service).await;
 }
