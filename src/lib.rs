@@ -32,6 +32,7 @@ mod files;
 mod module_order;
 #[cfg(test)]
 mod output_rules;
+mod patterns;
 pub mod plan;
 mod preflight;
 mod programs;

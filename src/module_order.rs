@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 /// The modules in the order of the data. Those in one entry may import each other.
 const ORDER: [&[&str]; 13] = [
-    &["terminal"],
+    &["terminal", "patterns"],
     &["files"],
     &["programs"],
     &["settings"],

@@ -22,7 +22,7 @@ const RAW: [&str; 14] = [
 ];
 
 /// The reasons for using one, each with the files that have it.
-const ALLOWED: [(&str, &str); 7] = [
+const ALLOWED: [(&str, &str); 8] = [
     (
         "these are the writers",
         "src/terminal/mod.rs src/files/mod.rs src/files/output.rs src/store/mod.rs report/src/lib.rs",
@@ -51,6 +51,10 @@ const ALLOWED: [(&str, &str); 7] = [
     (
         "it opens a file only to test or lock it, or for `append_json`",
         "src/check/dot_file.rs src/files/lock.rs src/store/results/mod.rs",
+    ),
+    (
+        "it writes our own plugins, and the names of tests, which are removed when the trial ends",
+        "src/run/application/runners/plugins.rs src/run/application/runners/go.rs src/run/application/runners/jvm.rs",
     ),
     ("only the parent process or a test reads it", "src/check/process/worker.rs src/files/generated.rs"),
 ];

@@ -4,6 +4,7 @@ use crate::call_fault::Reply;
 use crate::fault_log::{self, Noted};
 use crate::history::History;
 use crate::note::NoteKind;
+use crate::origin::Role;
 use crate::world::Note;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,9 @@ pub struct ApplicationCall {
     pub protocol: String,
     /// It contains no values.
     pub name: String,
+    /// What it does, if it is a script.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
     pub requests: u64,
     /// The replies that had a value, those that had none, and the errors.
     pub values: u64,
@@ -31,6 +35,41 @@ pub struct ApplicationCall {
     /// Whether a worker has made it only before the command first ran.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_startup: bool,
+    /// In the order in which they first sent it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub senders: Vec<Sender>,
+}
+
+/// One way through the project's code that leads to a call. Without a plugin, all occurrences have the same sender.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Sender {
+    pub role: Role,
+    /// A digest of that way; empty if it is unknown.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub path: String,
+    /// Its innermost place, as `path:line`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub line: Option<String>,
+    /// Its first request, its first reply of each kind, and its first reply to a write.
+    pub firsts: Vec<Occurrence>,
+}
+
+/// One message of a call, in the terms by which a fault finds it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Occurrence {
+    /// `None` for a request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reply: Option<Reply>,
+    /// Whether this reply says that data has changed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_write: bool,
+    /// Its number among the messages of its kind.
+    pub nth: u64,
+    /// The test in whose body it occurred, and its number there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_test: Option<(String, u64)>,
 }
 
 impl ApplicationCall {
@@ -42,6 +81,11 @@ impl ApplicationCall {
             Reply::Error => self.errors,
             Reply::Push => self.pushes,
         }
+    }
+
+    /// The same, or with `None` how many requests.
+    pub fn messages(&self, kind: Option<Reply>) -> u64 {
+        kind.map_or(self.requests, |kind| self.replies(kind))
     }
 
     pub fn note(&self) -> Note {
@@ -56,6 +100,8 @@ impl ApplicationCall {
         let mut fields = Vec::from(texts.map(|(name, text)| (name, text.clone())));
         fields.extend(counts.map(|(name, count)| (name, count.to_string())));
         fields.extend(self.is_of_startup.then(|| ("startup", "true".into())));
+        fields.extend((!self.detail.is_empty()).then(|| ("detail", self.detail.clone())));
+        fields.push(("senders", serde_json::json!(self.senders).to_string()));
         NoteKind::Call.with(fields)
     }
 
@@ -76,6 +122,8 @@ impl ApplicationCall {
             errors: count("errors")?,
             pushes: count("pushes")?,
             is_of_startup: note.field("startup").is_some(),
+            detail: note.field("detail").unwrap_or_default().to_owned(),
+            senders: note.json("senders").unwrap_or_default(),
         })
     }
 }

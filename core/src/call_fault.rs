@@ -6,9 +6,13 @@ use crate::command_run::COMMAND;
 use crate::fault_log;
 use crate::history::History;
 use crate::note::NoteKind;
+use crate::origin::Origin;
 use crate::world::Note;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// In the `call` of a fault, it stands for a random part of a name.
+pub const ANY: &str = "<any>";
 
 /// What happens at the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -101,6 +105,9 @@ pub struct CallFault {
     pub caller: String,
     /// The name of the call.
     pub call: String,
+    /// Only the calls in the body of this test count; by default, all do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test: Option<String>,
     /// Only replies of this kind count; by default, all do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reply: Option<Reply>,
@@ -126,6 +133,11 @@ fn is_first(nth: &u64) -> bool {
 }
 
 impl CallFault {
+    /// At the first occurrence of a call, whatever its reply.
+    pub fn at(action: Action, caller: &str, call: &str) -> CallFault {
+        CallFault { action, caller: caller.into(), call: call.into(), test: None, reply: None, nth: 1 }
+    }
+
     /// `the command`, or the worker's name in a sentence.
     pub fn subject(&self) -> String {
         match self.caller.as_str() {
@@ -139,7 +151,12 @@ impl CallFault {
 impl fmt::Display for CallFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.subject();
-        let occurrence = if self.nth > 1 { format!(" (occurrence {})", self.nth) } else { String::new() };
+        let occurrence = match (self.nth, &self.test) {
+            (1, None) => String::new(),
+            (1, Some(test)) => format!(" (in {})", code(test)),
+            (nth, None) => format!(" (occurrence {nth})"),
+            (nth, Some(test)) => format!(" (occurrence {nth} in {})", code(test)),
+        };
         let call = code(&self.call);
         let request = format!("{subject}'s {call}{occurrence}");
         let reply = match self.reply {
@@ -166,6 +183,12 @@ impl fmt::Display for CallFault {
 #[serde(rename_all = "kebab-case")]
 pub struct Hit {
     pub fault: CallFault,
+    /// Where the call came from.
+    #[serde(default)]
+    pub origin: Origin,
+    /// What the call does, if it is a script.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
     /// For how long the command's run went on after it.
     pub before_end_ms: u64,
     /// For how long it was in force; `None` if it still was when that run ended.
@@ -174,11 +197,10 @@ pub struct Hit {
     pub has_given_up: bool,
     /// The call that the caller sent on that connection after it had waited, and before the delayed reply came.
     pub overtaken_by: Option<String>,
-    /// Whether it hit a reply that confirms the commit of a write.
-    #[serde(default)]
-    pub is_at_commit: bool,
     /// The write that the server had run before the fault, and then ran again with the same values.
     pub repeated_write: Option<String>,
+    /// The write that another connection committed during a delay, and the delayed caller afterwards.
+    pub raced_write: Option<String>,
 }
 
 /// A message of a caller that has had a fault.
@@ -222,6 +244,6 @@ impl CallFaultLog {
     pub fn of(history: &History) -> Option<CallFaultLog> {
         let notes = fault_log::notes(history);
         let note = notes.iter().find(|note| note.is(NoteKind::CallFaultLog))?;
-        serde_json::from_str(note.field("json")?).ok()
+        note.json("json")
     }
 }

@@ -3,9 +3,11 @@
 use crate::fault_log::{self, Noted};
 use crate::history::History;
 use crate::note::NoteKind;
+use crate::test_report::TestReport;
 use crate::time::Time;
 use crate::world::Note;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::time::Duration;
 
 /// The function of the operations, whose argument is the number of the run.
@@ -50,13 +52,31 @@ pub enum ErrorKind {
     Other,
 }
 
-/// The first error in the output of a failed run.
+/// The error that has failed a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunError {
     pub kind: ErrorKind,
     pub message: String,
     /// The lines around it, with its stack trace.
     pub trace: Vec<String>,
+}
+
+/// A write that has taken effect several times in one run, with the same values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Repetition {
+    pub caller: String,
+    pub call: String,
+    pub times: u64,
+    /// Whether a fault has kept one of its replies from the caller.
+    pub has_lost_reply: bool,
+}
+
+/// A call of a worker that has had a value in reply during a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkerCall {
+    pub worker: String,
+    pub call: String,
 }
 
 /// How a run has ended.
@@ -73,9 +93,11 @@ pub struct CommandRun {
     /// Whether it was killed at its time limit.
     pub has_hung: bool,
     pub failed_tests: Vec<String>,
+    pub tests: TestReport,
+    /// Histories without `tests` have their error in this form.
     pub error: Option<RunError>,
-    /// Whether it has written a JUnit report.
-    pub has_report: bool,
+    pub repetitions: Vec<Repetition>,
+    pub worker_calls: Vec<WorkerCall>,
     /// The last lines of its output.
     pub last_lines: String,
 }
@@ -91,8 +113,9 @@ impl CommandRun {
         fields.extend(self.failure.clone().map(|failure| ("failure", failure)));
         fields.extend(self.has_hung.then(|| ("hung", "true".into())));
         fields.extend((!self.failed_tests.is_empty()).then(|| ("tests", self.failed_tests.join("\n"))));
-        fields.extend(self.error.as_ref().map(|error| ("error", serde_json::json!(error).to_string())));
-        fields.extend(self.has_report.then(|| ("report", "true".into())));
+        fields.push(("results", json!(self.tests).to_string()));
+        fields.push(("repetitions", json!(self.repetitions).to_string()));
+        fields.push(("worker-calls", json!(self.worker_calls).to_string()));
         fields.push(("last", self.last_lines.clone()));
         NoteKind::Run.with(fields)
     }
@@ -113,8 +136,10 @@ impl CommandRun {
             failure: note.field("failure").map(str::to_owned),
             has_hung: note.field("hung").is_some(),
             failed_tests: note.field("tests").unwrap_or_default().lines().map(str::to_owned).collect(),
-            error: note.field("error").and_then(|json| serde_json::from_str(json).ok()),
-            has_report: note.field("report").is_some(),
+            tests: note.json("results").unwrap_or_default(),
+            error: note.json("error"),
+            repetitions: note.json("repetitions").unwrap_or_default(),
+            worker_calls: note.json("worker-calls").unwrap_or_default(),
             last_lines: note.field("last").unwrap_or_default().to_owned(),
         })
     }

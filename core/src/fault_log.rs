@@ -294,6 +294,11 @@ impl Noted {
     pub fn field(&self, name: &str) -> Option<&str> {
         self.fields.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
+
+    /// The same for a field that holds JSON.
+    pub(crate) fn json<T: serde::de::DeserializeOwned>(&self, name: &str) -> Option<T> {
+        serde_json::from_str(self.field(name)?).ok()
+    }
 }
 
 /// The faults of a history, in the order of their injections.

@@ -64,6 +64,8 @@ pub mod model;
 #[doc(hidden)]
 pub mod note;
 pub mod operation;
+#[doc(hidden)]
+pub mod origin;
 pub mod outcome;
 pub mod plain;
 pub mod process;
@@ -82,6 +84,8 @@ pub mod sorting;
 #[doc(hidden)]
 pub mod store;
 pub mod system;
+#[doc(hidden)]
+pub mod test_report;
 #[doc(hidden)]
 pub mod threads;
 pub mod time;

@@ -5,6 +5,7 @@ use crate::check::report::index::campaign::Campaign;
 use crate::check::report::index::markdown;
 use crate::files::output::Output;
 use crate::store::results::junit::{self, TestCase};
+use crate::store::results::{Rows, sweep};
 use clap::{Args, ValueEnum};
 use std::path::{Path, PathBuf};
 
@@ -41,6 +42,15 @@ impl CiArgs {
             (FailOn::Invalid | FailOn::Never, Exit::Unknown) | (FailOn::Never, Exit::Invalid) => Exit::Valid,
             _ => result,
         }
+    }
+
+    /// The same for a series of trials. A sweep that has tested nothing is more than undecided.
+    pub fn exit_of_series(&self, result: Exit, rows: &Rows) -> Exit {
+        if self.fail_on == FailOn::Invalid && result == Exit::Unknown && sweep::has_tested_nothing(rows) {
+            message!("elenchus: no fault has hit, so the hunt fails in spite of --fail-on invalid");
+            return result;
+        }
+        self.exit(result)
     }
 
     /// Writes the JUnit file, if one was requested.

@@ -195,7 +195,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     if !args.json {
         verdict_line::print_for_trials(exit, rows.values().filter(|row| !row.is_void()).map(|row| row.end));
     }
-    Ok(args.ci.exit(exit))
+    Ok(args.ci.exit_of_series(exit, rows))
 }
 
 fn warn_of_gaps(space: &Space<'_>, rows: &Rows) {

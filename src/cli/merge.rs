@@ -72,7 +72,7 @@ pub fn run(args: &MergeArgs) -> Ended {
     let least = gap.as_ref().map_or(Ending::Valid, |gap| gap.end);
     cases.extend(gap);
     let mut worst = Exit::from(results::worst(rows.values()).max(least));
-    let mut exit = args.ci.exit(worst);
+    let mut exit = args.ci.exit_of_series(worst, &rows);
     if rows.len() < head.trials {
         let why = match (head.budget, head.trials - rows.len()) {
             (Some(_), missing) => format!("{missing} of the hunt's shards are missing or unfinished"),

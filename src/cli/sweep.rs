@@ -104,7 +104,7 @@ pub(super) fn print_unsettled(suspects: &[&Row]) {
 pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: Option<&str>) -> Option<TestCase> {
     let is_exhausted = rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last));
     let why = match (sweep::untested(rows, shard), advice) {
-        (0, _) => sweep::other_gap(rows)?.into(),
+        (0, _) => sweep::other_gap(rows)?,
         (left, None) => format!("{left} faults at calls were not tested"),
         (left, Some(_)) if is_exhausted => {
             format!("{left} faults never reached their calls, which differ from run to run")

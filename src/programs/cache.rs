@@ -29,7 +29,7 @@ pub(super) fn with_files(files: &[(&str, &[u8])]) -> Result<PathBuf, String> {
 }
 
 /// The directory for these inputs. `build` fills it, unless an earlier call has.
-pub(super) fn directory<'i>(
+pub(crate) fn directory<'i>(
     inputs: impl IntoIterator<Item = &'i [u8]>,
     build: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<PathBuf, String> {

@@ -8,7 +8,7 @@
 //! | `process` | exchanges lines with a running program |
 //! | `describe` | asks a program which parts it has |
 
-mod cache;
+pub(crate) mod cache;
 mod describe;
 mod language;
 mod process;

@@ -61,6 +61,9 @@ pub(crate) struct Application {
     /// A file or a directory with JUnit XML, in addition to the usual places.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub junit: Option<PathBuf>,
+    /// The only tests that run, by the names that Elenchus prints; all by default.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<String>,
     /// The servers outside the trial to which it may speak the system's protocol.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub allow_servers: Vec<String>,

@@ -33,8 +33,10 @@ pub enum Mark {
     NotTried,
     /// The application did not make the call in that trial.
     NotReached,
-    /// The command passed, or failed with a connection error.
+    /// The command passed.
     Passed,
+    /// A test died of the connection error. That is allowed, but its assertions did not run.
+    Died,
     /// The caller kept waiting on a silent connection.
     NoTimeout,
     /// A trial was unknown, or could not run.
@@ -44,8 +46,15 @@ pub enum Mark {
 }
 
 impl Mark {
-    const ALL: [Mark; 6] =
-        [Mark::Failed, Mark::Undecided, Mark::NoTimeout, Mark::Passed, Mark::NotReached, Mark::NotTried];
+    const ALL: [Mark; 7] = [
+        Mark::Failed,
+        Mark::Undecided,
+        Mark::NoTimeout,
+        Mark::Died,
+        Mark::Passed,
+        Mark::NotReached,
+        Mark::NotTried,
+    ];
 
     /// How a page shows it.
     pub fn name(self) -> &'static str {
@@ -53,6 +62,7 @@ impl Mark {
             Mark::NotTried => "not tried",
             Mark::NotReached => "not reached",
             Mark::Passed => "passed",
+            Mark::Died => "died of the fault",
             Mark::NoTimeout => "no timeout",
             Mark::Undecided => "undecided",
             Mark::Failed => "failed",
@@ -65,6 +75,7 @@ impl Mark {
             Mark::NotTried => ".",
             Mark::NotReached => "-",
             Mark::Passed => "ok",
+            Mark::Died => "died",
             Mark::NoTimeout => "wait",
             Mark::Undecided => "?",
             Mark::Failed => "FAIL",
@@ -73,7 +84,7 @@ impl Mark {
 
     fn class(self) -> &'static str {
         match self {
-            Mark::NotTried | Mark::NotReached => "soft",
+            Mark::NotTried | Mark::NotReached | Mark::Died => "soft",
             Mark::Passed => "word valid",
             Mark::NoTimeout | Mark::Undecided => "word unknown",
             Mark::Failed => "word invalid",

@@ -1,14 +1,20 @@
 //! The verdict `command`: whether an application's command passed before its faults, and again after them.
 //!
-//! A failure during a fault is no violation, since a test cannot be expected to pass while its database is down.
+//! A test cannot be expected to pass while its database is down. So a failure during a fault is a violation only if an
+//! assertion has failed, and the proxy has seen why.
 
 use super::faults::{first_refusal, requested};
+use super::idle_workers::IdleWorkers;
+use super::runs::{is_surplus, shortfall};
+use super::test_errors::Reason;
+use crate::check::signature;
 use crate::plan::TrialSpec;
 use crate::terminal::shortened;
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::code_span::code;
-use elenchus_core::command_run::{COMMAND, CommandRun, Phase};
+use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
@@ -29,6 +35,7 @@ pub(super) struct CommandVerdict {
     /// The command, for people; empty for `elenchus up`.
     command: String,
     has_faults: bool,
+    idle_workers: IdleWorkers,
 }
 
 /// A run that has ended, with its operation.
@@ -48,7 +55,11 @@ impl CommandVerdict {
     pub fn of(plan: &TrialSpec) -> CommandVerdict {
         let words = plan.application.iter().flat_map(|application| &application.command);
         let command = Vec::from_iter(words.map(|word| elenchus_host::shell::quoted(word))).join(" ");
-        CommandVerdict { command: shortened(&command).into_owned(), has_faults: plan.has_faults() }
+        CommandVerdict {
+            command: shortened(&command).into_owned(),
+            has_faults: plan.has_faults(),
+            idle_workers: IdleWorkers::of(plan),
+        }
     }
 
     /// `has_refusal`: whether the command has asked for a fault in vain, which may be why it failed.
@@ -82,6 +93,9 @@ impl CommandVerdict {
                 first.failure_with_output()
             ));
         }
+        if let Some(shortfall) = shortfall(&first.details, []) {
+            return unknown(format!("{} {shortfall}, so nothing was checked", code(&self.command)));
+        }
         let drawn = Vec::from_iter(faults.iter().filter(|fault| !fault.is_requested));
         let is_undisturbed = |run: &&Run| !drawn.iter().any(|fault| fault.precedes_end_of(run));
         if let Some(again) = runs.iter().filter(is_undisturbed).find(|run| run.has_failed()) {
@@ -103,7 +117,10 @@ impl CommandVerdict {
                 format!("{} passed in {}", code(&self.command), first.seconds()),
             );
         }
-        let verdict = self.after_healing(runs, &drawn);
+        let verdict = match self.after_healing(runs, &drawn) {
+            healed if healed.validity == Validity::Invalid => healed,
+            healed => duplicate_writes(runs, &drawn).unwrap_or(healed),
+        };
         match warnings(runs, &drawn) {
             warnings if warnings.is_empty() => verdict,
             warnings => verdict.with(figure::WARNINGS, warnings),
@@ -115,6 +132,9 @@ impl CommandVerdict {
         let in_phase = |phase| Vec::from_iter(runs.iter().filter(|run| run.details.phase == phase));
         let under_faults = in_phase(Phase::Faults);
         match in_phase(Phase::Healed)[..] {
+            [last] if let Some(shortfall) = shortfall(&last.details, runs.iter().map(|run| &run.details)) => {
+                unknown(format!("after healing, the command {shortfall}"))
+            }
             [last] if !last.has_failed() && last.details.requests == 0 => unknown(
                 "the command passed after healing, but sent nothing to the cluster; turn off the cache of its test runner".into(),
             ),
@@ -171,7 +191,14 @@ impl Checker for CommandVerdict {
             span,
         };
         let faults = Vec::from_iter(fault_log::spans(history).into_iter().map(fault));
-        Ok(self.verdict(&runs, &faults, first_refusal(history).is_some()).with_figure("runs", runs.len()))
+        let mut verdict = self.verdict(&runs, &faults, first_refusal(history).is_some());
+        if self.has_faults
+            && verdict.validity == Validity::Valid
+            && let Some(why) = self.idle_workers.gap(&ApplicationCall::all(history))
+        {
+            verdict = Verdict { validity: Validity::Unknown, why, ..verdict };
+        }
+        Ok(verdict.with_figure("runs", runs.len()))
     }
 }
 
@@ -260,6 +287,32 @@ fn warnings(runs: &[Run], faults: &[&Fault]) -> Vec<String> {
     warnings
         .extend((groups.len() > WARNINGS_MAX).then(|| "the report lists the other failed runs".to_owned()));
     warnings
+}
+
+/// The runs in which an assertion has failed after a write had lost its reply and taken effect again; one for each cause.
+fn duplicate_writes(runs: &[Run], faults: &[&Fault]) -> Option<Verdict> {
+    const CLASS: &str = "duplicate-write";
+    let of_run = |run: &Run| {
+        let reason = Reason::of(&run.details).filter(|reason| reason.error.kind == ErrorKind::Assertion)?;
+        let mut repeated = run.details.repetitions.iter().filter(|write| write.has_lost_reply);
+        let write = repeated
+            .find(|write| is_surplus(&write.call, &run.details, runs.iter().map(|run| &run.details)))?;
+        let sentence = format!(
+            "{}, the reply to {} was lost, and the server ran it twice; run {} failed with {}",
+            circumstances(run, faults),
+            code(&write.call),
+            run.details.number,
+            code(&reason.error.message)
+        );
+        let identity = reason.place().unwrap_or_else(|| write.call.clone());
+        Some((signature::new(COMMAND, CLASS, &identity), violation(CLASS, sentence, &[run])))
+    };
+    let under_faults = runs.iter().filter(|run| run.details.phase == Phase::Faults);
+    // The earliest run of each cause is inserted last.
+    let causes = BTreeMap::from_iter(under_faults.rev().filter_map(of_run));
+    let anomalies = causes.values().flat_map(|verdict| verdict.anomalies.clone()).collect();
+    let first = causes.values().next()?.clone();
+    Some(Verdict { anomalies, ..first }.with(figure::SIGNATURES, causes.into_keys().collect()))
 }
 
 /// A violation whose last run is to blame.

@@ -4,6 +4,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `command`, `call_faults` | the verdict on an application's command; the same after a fault at one call |
+//! | `test_errors`, `runs`, `idle_workers` | their parts: why a run failed; how it differs from the others; untested workers |
 //! | `containment` | what that verdict says of the servers outside the trial, and of output that was not kept |
 //! | `faults` | the verdict on whether the faults hit |
 //! | `scenarios`, `crash_points`, `timing` | its parts: which of those hit, and how fast the system was |
@@ -16,7 +17,10 @@ mod conditional_writes;
 pub(crate) mod containment;
 pub(crate) mod crash_points;
 pub(crate) mod faults;
+mod idle_workers;
+mod runs;
 mod scenarios;
+mod test_errors;
 pub(crate) mod timing;
 mod unsent_operations;
 

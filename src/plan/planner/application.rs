@@ -93,11 +93,13 @@ fn check_call_faults(
     if has_drawn_faults(campaign) || !campaign.schedule.is_empty() || !campaign.scenarios.is_empty() {
         return Err("call-faults: other faults would hide their effects; remove `nemesis`, `scenarios` and `schedule`".into());
     }
-    for CallFault { action, caller, reply, nth, .. } in faults {
+    for CallFault { action, caller, test, reply, nth, .. } in faults {
         let why = if caller != COMMAND && !application.worker.contains_key(caller) {
             format!("the caller `{caller}` is neither `{COMMAND}` nor a worker")
         } else if caller == COMMAND && *action == Action::KillCaller {
             "only a worker can be killed; name it with `caller`".into()
+        } else if caller != COMMAND && test.is_some() {
+            "only the command's calls belong to a test; remove `test`".into()
         } else if reply.is_some() && action.is_at_request() {
             format!("`{}` happens at a request; remove `reply`", action.name())
         } else if *action == Action::Failover && !can_fail_over(placement.nodes.len(), placement.cluster()) {

@@ -2,17 +2,19 @@
 
 use super::Application;
 use super::environment::Environment;
-use super::failed_tests::{self, Reports};
-use super::first_error::{self, Summary};
 use super::output::{self, Output};
+use super::runners::Sources;
+use super::runners::junit::Reports;
+use super::workspace;
 use crate::plan::TrialSpec;
 use crate::run::launch::{Company, company};
 use crate::run::live::RecordNote;
 use crate::settings::application;
 use crate::settings::quantity::Span;
 use elenchus_core::LocalFuture;
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
-use elenchus_core::command_run::{COMMAND, CommandRun, Phase};
+use elenchus_core::command_run::{COMMAND, CommandRun, Phase, WorkerCall};
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
@@ -20,7 +22,9 @@ use elenchus_core::workload::Call;
 use elenchus_core::world::Note;
 use elenchus_host::local::outside::Files;
 use elenchus_host::local::{Exits, Spawn, Status, Supervisor};
+use elenchus_systems::proxy::TestEvents;
 use std::cell::{Cell, OnceCell};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -35,12 +39,15 @@ const LATER_FACTOR: u32 = 3;
 const SHOWING_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of its log from which the middle of each run's output is left out.
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
+const WORKER_CALLS_MAX: usize = 300;
 
 pub(super) struct Command {
     pub application: application::Application,
     name: NodeId,
     spawn: Spawn,
     files: Files,
+    project: PathBuf,
+    events: TestEvents,
     supervisor: Supervisor,
     exits: Mutex<Exits>,
     record: OnceCell<RecordNote>,
@@ -56,7 +63,7 @@ pub(super) struct Command {
 impl Command {
     pub fn new(
         plan: &TrialSpec,
-        environment: &Environment,
+        (environment, events): (&Environment, TestEvents),
         folder: &Path,
         supervisor: Supervisor,
         exits: Exits,
@@ -86,6 +93,8 @@ impl Command {
             None => plan.time_limit.0,
         };
         Ok(Command {
+            project: workspace::project(&application).map_err(|error| error.to_string())?,
+            events,
             application,
             name,
             spawn,
@@ -153,39 +162,25 @@ impl Command {
         }
 
         let printed = output.end();
-        let is_missing = |place: &&PathBuf| !reports.has_new(find(place));
-        let missing_report = self.application.junit.as_ref().filter(is_missing);
-        let has_report = reports.has_any_new();
-        let mut failed_tests = reports.failed_tests();
-        let may_hide_failure = matches!(status, Some(Status::Exited(0))) && !has_report;
-        let summary = if may_hide_failure { Summary::of(&printed) } else { Summary::Clean };
-        let failure = match status {
+        let exit = match status {
             None => Some(format!("did not end within {}", Span(timeout))),
-            Some(_) if summary != Summary::Clean => {
-                Some("exited with code 0, but its output reports failed tests".to_owned())
-            }
-            Some(Status::Exited(0)) if failed_tests.is_empty() => missing_report
-                .map(|place| format!("exited with code 0, but wrote no JUnit report to {}", place.display())),
-            Some(Status::Exited(0)) => {
-                Some("exited with code 0, but its JUnit report has failures".to_owned())
-            }
+            Some(Status::Exited(0)) => None,
             Some(status) => Some(status.to_string()),
         };
-        if failure.is_some() && failed_tests.is_empty() {
-            failed_tests = failed_tests::in_output(&printed);
-        }
-        let error = failure.as_ref().and_then(|_| first_error::of(&printed));
+        let sources = Sources {
+            exit,
+            events: self.events.take_results(),
+            junit: reports.after_run(),
+            printed: &printed,
+            find: &|path| self.files.path(&self.project.join(path)),
+        };
         Ok(CommandRun {
             number,
             phase: self.phase.get(),
             took,
-            error: if summary == Summary::Mixed { error.map(first_error::doubted) } else { error },
-            has_report,
-            failure,
             has_hung: status.is_none(),
-            failed_tests,
             last_lines: elenchus_secrets::hide_recognised(&output::last_lines(&printed)),
-            ..CommandRun::default()
+            ..sources.read()
         })
     }
 
@@ -217,6 +212,7 @@ impl Application {
     /// Runs the command, records how it ended, and heals the faults that it has left.
     async fn run_command(&self, number: u64) -> Outcome<Value> {
         let requests_before = self.requests_sent();
+        let calls_before = self.worker_calls();
         let mut run = self.command.run(number).await.unwrap_or_else(|why| CommandRun {
             number,
             phase: self.command.phase.get(),
@@ -225,6 +221,10 @@ impl Application {
         });
         self.note_connections();
         run.requests = self.requests_sent() - requests_before;
+        run.repetitions = self.armed.faults.take_repetitions();
+        if matches!(run.phase, Phase::Healed | Phase::NewWorkers) {
+            run.worker_calls = answered_since(&calls_before, self.worker_calls());
+        }
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());
         if number == 1 && self.command.application.call_faults.is_some() {
@@ -234,6 +234,18 @@ impl Application {
         let _ = self.heal(None).await;
         run.summary().map_or(Outcome::Ok(Value::str("passed")), Outcome::not_done)
     }
+}
+
+/// The calls that have had further values in reply.
+fn answered_since(before: &[ApplicationCall], now: Vec<ApplicationCall>) -> Vec<WorkerCall> {
+    let values = |call: &ApplicationCall| call.values + call.pushes;
+    let earlier =
+        HashMap::<_, _>::from_iter(before.iter().map(|call| ((&call.caller, &call.name), values(call))));
+    let is_answered = |call: &&ApplicationCall| {
+        values(call) > earlier.get(&(&call.caller, &call.name)).copied().unwrap_or(0)
+    };
+    let answered = now.iter().filter(is_answered).take(WORKER_CALLS_MAX);
+    answered.map(|call| WorkerCall { worker: call.caller.clone(), call: call.name.clone() }).collect()
 }
 
 /// The connector of the trial, and its client.

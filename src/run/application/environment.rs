@@ -62,18 +62,21 @@ impl Environment {
                 std::env::join_paths(path).ok().and_then(|it| Some(("PATH".into(), it.into_string().ok()?))),
             );
         }
-        // Go would take the result of a repeated test from its cache, without running it.
-        let go_flags = std::env::var("GOFLAGS").unwrap_or_default();
-        if application.command.iter().flat_map(|word| word.split_whitespace()).any(runs_go)
-            && !go_flags.contains("-count")
-        {
-            general.insert("GOFLAGS".into(), format!("{go_flags} -count=1").trim_start().to_owned());
-        }
         // The order of Python's sets can decide whether a bug shows, so it varies between trials and follows their seeds.
         if application.call_faults.is_some() && std::env::var_os("PYTHONHASHSEED").is_none() {
             general.insert("PYTHONHASHSEED".into(), (seed.0 as u32).to_string());
         }
         Environment { declared, general, unset, redirects: gateway.redirects.clone() }
+    }
+
+    /// Puts an item before those that a variable would have.
+    pub(super) fn prepend(&mut self, name: &str, item: &str, separator: &str) {
+        let is_unset = self.unset.iter().any(|unset| unset == name);
+        let inherited = std::env::var(name).ok().filter(|_| !is_unset);
+        let variables = if self.declared.contains_key(name) { &mut self.declared } else { &mut self.general };
+        let rest = variables.remove(name).or(inherited).filter(|rest| !rest.is_empty());
+        let items = Vec::from_iter([item].into_iter().chain(rest.as_deref()));
+        variables.insert(name.into(), items.join(separator));
     }
 
     pub fn variables(&self) -> Vec<(String, String)> {
@@ -95,10 +98,6 @@ impl Environment {
             )
         })
     }
-}
-
-fn runs_go(word: &str) -> bool {
-    ["go", "gotestsum", "make"].contains(&word.rsplit('/').next().unwrap_or(word))
 }
 
 /// A URL with the address of a node, as it is for this gateway. Without a port it stays, and relies on the redirects.

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `phases` | when the command runs |
 //! | `command` | runs it once, as the client of the trial |
-//! | `output`, `failed_tests`, `first_error` | keep and show what it prints; find the tests that failed, and why |
+//! | `output`, `runners` | keep and show what it prints; learn which tests ran, and why they failed |
 //! | `call_faults` | follows up a fault at one of its calls |
 //! | `environment` | the variables by which it finds the cluster |
 //! | `workspace`, `connections` | keep it away from the user's files, and from the user's servers |
@@ -17,11 +17,10 @@ mod command;
 mod connections;
 mod control;
 mod environment;
-mod failed_tests;
-pub(crate) mod first_error;
 mod output;
 mod phases;
 pub(crate) mod protocol;
+pub(crate) mod runners;
 mod services;
 mod workers;
 pub(super) mod workspace;
@@ -35,6 +34,7 @@ use super::context::Trial;
 use super::event_loop::FaultRequests;
 use super::live::{LiveCluster, LiveWorld};
 use super::startup::start_timeout;
+use crate::settings::application::Application as Spec;
 use command::Command;
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::client::Connector;
@@ -48,13 +48,16 @@ use elenchus_host::logs::KEPT_MAX;
 use elenchus_host::machines::OutsideMachines;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::gateway::Gateway;
+use elenchus_systems::proxy::TestEvents;
 use environment::Environment;
 use futures_util::future::{join, join_all};
+use runners::Plugins;
 use services::Readiness;
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc::unbounded_channel;
@@ -98,7 +101,13 @@ impl Application {
             plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
         let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
         let armed = call_faults::Armed::new(spec);
-        let open_gateway = |caller: &str, ip: Ipv4Addr| {
+        let plugins =
+            install_plugins(spec, &folder).map_err(|error| format!("the test runners' plugins: {error}"))?;
+        let events_of = |caller: &str| match &plugins {
+            Some(plugins) => plugins.events(caller).map_err(|error| error.to_string()),
+            None => Ok(TestEvents::default()),
+        };
+        let open_gateway = |caller: (&str, &TestEvents), ip: Ipv4Addr| {
             let opened =
                 system.open_gateway(&plan.nodes, proxy, (&outside.network, ip), caller, &armed.faults);
             let mut gateway = opened.map_err(|why| why.to_string())?;
@@ -106,11 +115,13 @@ impl Application {
             Ok::<Gateway, String>(gateway)
         };
         let service_of = |worker: &NodeId| services.workers.iter().find(|service| service.name == *worker);
-        let mut gateway = open_gateway(COMMAND, Ipv4Addr::LOCALHOST)?;
+        let test_events = events_of(COMMAND)?;
+        let mut gateway = open_gateway((COMMAND, &test_events), Ipv4Addr::LOCALHOST)?;
         let mut of_workers = BTreeMap::new();
         for worker in plan.workers() {
             let ip = service_of(&worker).map_or(Ipv4Addr::LOCALHOST, |service| service.gateway);
-            of_workers.insert(worker.clone(), open_gateway(worker.as_str(), ip)?);
+            of_workers
+                .insert(worker.clone(), open_gateway((worker.as_str(), &events_of(worker.as_str())?), ip)?);
         }
         let events = workspace::events(&folder);
         let mut gateways = Vec::from_iter(of_workers.values_mut().chain([&mut gateway]));
@@ -118,7 +129,12 @@ impl Application {
         let sightings = connections::Sightings::open(&events).map_err(|error| error.to_string())?;
         workspace::report_refusals(&outside.files, &folder).map_err(|error| error.to_string())?;
 
-        let environment = Environment::of(spec, &gateway, &services, &folder, plan.seed);
+        let environment_of = |caller: &str, gateway: &Gateway| {
+            let mut environment = Environment::of(spec, gateway, &services, &folder, plan.seed);
+            plugins.iter().for_each(|plugins| plugins.load(caller, &mut environment));
+            environment
+        };
+        let environment = environment_of(COMMAND, &gateway);
         let mut worker_gateways = BTreeMap::new();
         let mut worker_environments = BTreeMap::new();
         let mut readiness = BTreeMap::new();
@@ -126,8 +142,7 @@ impl Application {
             let own = Rc::new(own);
             let service = service_of(&worker);
             readiness.extend(service.map(|service| (worker.clone(), Readiness::new(service, own.clone()))));
-            worker_environments
-                .insert(worker.clone(), Environment::of(spec, &own, &services, &folder, plan.seed));
+            worker_environments.insert(worker.clone(), environment_of(worker.as_str(), &own));
             worker_gateways.insert(worker, own);
         }
 
@@ -138,7 +153,14 @@ impl Application {
             workers::Workers::new(spec, worker_environments, &folder, outside.network, outside.is_busy);
         let order = Vec::from_iter(services.workers.into_iter().map(|service| service.name));
         let workers = workers::cluster(plan, system.with_services(readiness), &order, machines, &folder)?;
-        let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command, outside.files)?;
+        let command = Command::new(
+            plan,
+            (&environment, test_events),
+            &folder,
+            supervisor,
+            exits_of_command,
+            outside.files,
+        )?;
         Ok(Rc::new(Application {
             folder,
             gateway,
@@ -181,9 +203,11 @@ impl Application {
     }
 
     fn calls(&self) -> Vec<ApplicationCall> {
-        let of_workers =
-            self.worker_gateways.iter().flat_map(|(worker, gateway)| gateway.calls(worker.as_str()));
-        self.gateway.calls(COMMAND).into_iter().chain(of_workers).collect()
+        [self.gateway.calls(COMMAND), self.worker_calls()].concat()
+    }
+
+    fn worker_calls(&self) -> Vec<ApplicationCall> {
+        self.worker_gateways.iter().flat_map(|(worker, gateway)| gateway.calls(worker.as_str())).collect()
     }
 
     /// Records the workers of whose output a part was left out, and so not audited.
@@ -236,6 +260,14 @@ impl Application {
         // Whatever needs the leader then fails, and says why.
         let _ = timeout(limit, elected).await;
     }
+}
+
+/// `None` for `elenchus up`, which runs no tests.
+fn install_plugins(application: &Spec, trial: &Path) -> io::Result<Option<Plugins>> {
+    if application.command.is_empty() {
+        return Ok(None);
+    }
+    Plugins::install(application, workspace::plugins(trial), workspace::project(application)?).map(Some)
 }
 
 /// The exits of the command, and those of the workers.

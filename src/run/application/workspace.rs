@@ -1,6 +1,6 @@
 //! Decides which files an application changes for real, and of which it gets a copy that ends with its trial.
 
-use super::failed_tests;
+use super::runners::junit;
 use crate::files::{file, write_whole};
 use crate::plan::TrialSpec;
 use crate::run::launch::{Company, company};
@@ -15,6 +15,7 @@ use std::{fs, io};
 /// In the trial's `data`, where no node's name begins with a dot.
 const DIRECTORY: &str = ".application";
 const CHANGES: &str = "changes";
+const PLUGINS: &str = "plugins";
 const EVENTS: &str = "connections.jsonl";
 /// It exists if the trial has shared files with others, and says which.
 const SHARING: &str = "sharing.txt";
@@ -54,10 +55,14 @@ impl Workspace {
 
 impl Drop for Workspace {
     fn drop(&mut self) {
-        let changes = self.directory.join(CHANGES);
-        // Whatever is left is removed with the nodes' data.
-        #[expect(clippy::disallowed_methods, reason = "`create` has made it, and the application has ended")]
-        let _ = elenchus_host::directory::empty(&changes).and_then(|()| fs::remove_dir(&changes));
+        for own in [CHANGES, PLUGINS].map(|name| self.directory.join(name)) {
+            // Whatever is left is removed with the nodes' data.
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the trial has made it, and the application has ended"
+            )]
+            let _ = elenchus_host::directory::empty(&own).and_then(|()| fs::remove_dir(&own));
+        }
         let _ = fs::remove_file(self.directory.join(EVENTS));
         let _ = self.directory.ancestors().take(2).try_for_each(fs::remove_dir);
     }
@@ -72,10 +77,21 @@ pub(super) fn events(trial: &Path) -> PathBuf {
     directory(trial).join(EVENTS)
 }
 
-fn view(application: &Application, trial: &Path) -> io::Result<View> {
+/// The directory for the plugins of test runners, and for their events.
+pub(super) fn plugins(trial: &Path) -> PathBuf {
+    directory(trial).join(PLUGINS)
+}
+
+/// The repository in which an application runs, or else its working directory.
+pub(super) fn project(application: &Application) -> io::Result<PathBuf> {
     let working_directory = application.directory.canonicalize()?;
     let repository = working_directory.ancestors().find(|directory| directory.join(".git").exists());
-    let project = repository.unwrap_or(&working_directory).to_owned();
+    Ok(repository.unwrap_or(&working_directory).to_owned())
+}
+
+fn view(application: &Application, trial: &Path) -> io::Result<View> {
+    let working_directory = application.directory.canonicalize()?;
+    let project = project(application)?;
     let home = std::env::home_dir().filter(|home| home.parent().is_some());
 
     let mut shared = Vec::new();
@@ -116,7 +132,7 @@ fn shared_report(application: &Application, view: &View) -> Option<PathBuf> {
         let nearest = place.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
         !view.copies(&nearest) || shared.iter().any(|path| nearest.starts_with(path))
     };
-    failed_tests::named_places(application)
+    junit::named_places(application)
         .into_iter()
         .map(|place| application.directory.join(place))
         .find(is_shared)

@@ -4,11 +4,13 @@
 //! This lets an interrupted campaign resume, and independent shards be merged.
 
 pub(crate) mod causes;
+pub(crate) mod cells;
 pub(crate) mod crash_points;
 pub(crate) mod findings;
 pub(crate) mod index;
 pub(crate) mod junit;
 mod merge;
+mod recorded;
 mod shard;
 pub(crate) mod sweep;
 

@@ -1,29 +1,20 @@
 //! The calls of an application by the faults that they can have, and what a sweep's trials have shown of each.
 
+use super::cells::{Cell, Need, OCCURRENCES_MAX, Recorded};
+use super::recorded::{self, Sightings};
 use super::{Ending, Row, Rows, Shard};
 use crate::check::checks::audit::message_identity;
 use crate::check::observers::call_faults::{Outcome, Recording, Swept};
 use crate::check::observers::containment;
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
 use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, UNKNOWN_PROTOCOL};
-use elenchus_core::call_fault::{Action, CallFault, Reply};
+use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often the command is recorded. Races change its calls.
 pub(crate) const RECORDINGS: usize = 2;
-/// The last occurrence of a call that gets a fault.
-const OCCURRENCES_MAX: u64 = 20;
-
-/// One fault at one occurrence of a recorded call.
-pub(crate) struct Cell {
-    pub fault: CallFault,
-    /// Whether the sweep is incomplete without it. That is so for one cell of each action and each call that every
-    /// recording had.
-    pub is_required: bool,
-    pub is_of_startup: bool,
-}
 
 /// The trials without faults that have passed.
 pub(crate) fn recordings(rows: &Rows) -> Vec<(&Swept, Recording)> {
@@ -41,48 +32,27 @@ fn has_unnamed_calls(rows: &Rows) -> bool {
     recordings(rows).iter().flat_map(|(swept, _)| &swept.calls).any(|call| call.name == OTHER_CALLS)
 }
 
-/// The cells of all shards, in the order of their calls.
-pub(crate) fn cells(rows: &Rows) -> Vec<Cell> {
-    let recordings = recordings(rows);
-    let can_fail_over = recordings.iter().any(|(_, recording)| recording.can_fail_over);
-    let mut known = BTreeSet::new();
-    let mut cells = Vec::new();
-    for call in recordings.iter().flat_map(|(swept, _)| &swept.calls) {
-        if call.name == OTHER_CALLS || !known.insert((&call.caller, &call.name)) {
-            continue;
-        }
-        let is_same = |other: &&ApplicationCall| other.caller == call.caller && other.name == call.name;
-        let seen = Vec::from_iter(recordings.iter().map(|(swept, _)| swept.calls.iter().find(is_same)));
-        let is_possible = |action: &Action| match action {
-            Action::Failover => can_fail_over,
-            Action::KillCaller => call.caller != COMMAND,
-            _ => true,
-        };
-        cells.extend(
-            Action::ALL.into_iter().filter(is_possible).flat_map(|action| cells_of(call, action, &seen)),
-        );
-    }
-    cells
+fn compared(rows: &Rows) -> Vec<Sightings> {
+    recorded::compared(&Vec::from_iter(recordings(rows).into_iter().map(|(swept, _)| &swept.calls[..])))
 }
 
-/// `seen` has the call's counts in each recording.
-fn cells_of(call: &ApplicationCall, action: Action, seen: &[Option<&ApplicationCall>]) -> Vec<Cell> {
-    let messages = if action.is_at_request() { vec![None] } else { Reply::ALL.map(Some).to_vec() };
-    let mut cells: Vec<Cell> = Vec::new();
-    for reply in messages {
-        let count = |call: &ApplicationCall| reply.map_or(call.requests, |kind| call.replies(kind));
-        let counts = seen.iter().map(|call| call.map_or(0, count));
-        let always = counts.clone().min().unwrap_or(0);
-        let last = always.clamp(1, OCCURRENCES_MAX).min(counts.max().unwrap_or(0));
-        for nth in 1..=last {
-            cells.push(Cell {
-                fault: CallFault { action, caller: call.caller.clone(), call: call.name.clone(), reply, nth },
-                is_of_startup: call.is_of_startup,
-                is_required: always > 0 && cells.iter().all(|cell| !cell.is_required),
-            });
-        }
-    }
-    cells
+/// The cells of all shards, in the order of their calls.
+pub(crate) fn cells(rows: &Rows) -> Vec<Cell> {
+    Recorded::all(&compared(rows)).iter().flat_map(|call| cells_of(call, rows)).collect()
+}
+
+fn cells_of(recorded: &Recorded<'_>, rows: &Rows) -> Vec<Cell> {
+    let is_possible = |action: &Action| match action {
+        Action::Failover => recordings(rows).iter().any(|(_, recording)| recording.can_fail_over),
+        Action::KillCaller => recorded.call.caller != COMMAND,
+        _ => true,
+    };
+    Action::ALL.into_iter().filter(is_possible).flat_map(|action| recorded.cells(action)).collect()
+}
+
+/// Whether these are the rows of a sweep in which no fault has hit.
+pub(crate) fn has_tested_nothing(rows: &Rows) -> bool {
+    swept(rows).next().is_some() && rows.values().all(|row| row.hit.is_empty())
 }
 
 impl Row {
@@ -116,6 +86,7 @@ fn mark(row: &Row, swept: &Swept) -> Mark {
         Ending::Invalid => Mark::Failed,
         _ if swept.outcome == Outcome::NotReached => Mark::NotReached,
         Ending::Valid if swept.outcome == Outcome::NoTimeout => Mark::NoTimeout,
+        Ending::Valid if matches!(swept.outcome, Outcome::Allowed(_)) => Mark::Died,
         Ending::Valid => Mark::Passed,
         Ending::Unknown | Ending::Broken => Mark::Undecided,
     }
@@ -140,11 +111,19 @@ fn marks(rows: &Rows) -> BTreeMap<(&str, &str, Action), Mark> {
 /// The faults of a shard's required cells: those that were tested, and the others.
 pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFault>) {
     let marks = marks(rows);
-    let is_tested = |fault: &CallFault| {
-        marks.get(&(&*fault.caller, &*fault.call, fault.action)).is_some_and(|mark| *mark > Mark::NotReached)
+    let reached = swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached);
+    let reached = BTreeSet::from_iter(reached.map(|(_, swept)| &swept.faults[..]));
+    let is_tested = |Cell { fault, need, .. }: &Cell| match need {
+        Need::Write => reached.contains(std::slice::from_ref(fault)),
+        _ => marks
+            .get(&(&*fault.caller, &*fault.call, fault.action))
+            .is_some_and(|mark| *mark > Mark::NotReached),
     };
-    let required = cells(rows).into_iter().filter(|cell| cell.is_required && shard.has_call(&cell.fault));
-    required.map(|cell| cell.fault).partition(is_tested)
+    let required =
+        cells(rows).into_iter().filter(|cell| cell.need != Need::Optional && shard.has_call(&cell.fault));
+    let (tested, untested): (Vec<Cell>, _) = required.partition(is_tested);
+    let faults = |cells: Vec<Cell>| cells.into_iter().map(|cell| cell.fault).collect();
+    (faults(tested), faults(untested))
 }
 
 /// How many required cells of a shard have not been tested; 0 unless these are the rows of a sweep.
@@ -154,37 +133,58 @@ pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
 }
 
 /// What else keeps a sweep from being valid, apart from its [`untested`] cells, and what to do about it.
-pub(crate) fn other_gap(rows: &Rows) -> Option<&'static str> {
-    let has_workers = cells(rows).iter().any(|cell| cell.fault.caller != COMMAND);
-    if has_workers && !is_repeatable(rows) {
-        Some("the workers were not checked for stalls; make the command pass twice against the same cluster")
+pub(crate) fn other_gap(rows: &Rows) -> Option<String> {
+    let compared = compared(rows);
+    let calls = Recorded::all(&compared);
+    if calls.iter().any(|it| it.call.caller != COMMAND) && !is_repeatable(rows) {
+        Some(
+            "the workers were not checked for stalls; make the command pass twice against the same cluster"
+                .into(),
+        )
     } else if has_unnamed_calls(rows) {
-        Some("a process has made too many different calls; hunt a few of your tests at a time")
+        Some("a process has made too many different calls; hunt a few of your tests at a time".into())
+    } else if let Some(it) = calls.iter().find(|it| it.has_too_many_writes()) {
+        Some(format!(
+            "{} occurs too often to try each occurrence; hunt a few of your tests at a time",
+            code(&it.call.name)
+        ))
+    } else if !calls.is_empty() && calls.iter().all(Recorded::is_spared) {
+        Some("only fixtures have called the cluster, and they get no faults; hunt tests that use it".into())
     } else {
-        None
+        recordings(rows).iter().find_map(|(swept, _)| swept.gap.clone())
     }
 }
 
 /// `None` unless these are the rows of a sweep that has recorded calls.
 pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
-    let cells = cells(rows);
+    let compared = compared(rows);
+    let recorded = Recorded::all(&compared);
+    let cells = Vec::from_iter(recorded.iter().map(|call| cells_of(call, rows)));
     let marks = marks(rows);
-    let actions = Vec::from_iter(BTreeSet::from_iter(cells.iter().map(|cell| cell.fault.action)));
-    let of_call = |cells: &[Cell]| {
-        let CallFault { caller, call, .. } = &cells[0].fault;
+    let actions = Vec::from_iter(BTreeSet::from_iter(cells.iter().flatten().map(|cell| cell.fault.action)));
+    let of_call = |(recorded, cells): (&Recorded<'_>, &Vec<Cell>)| {
+        let ApplicationCall { caller, name, detail, .. } = recorded.call;
         let mark = |action: &Action| {
             let is_possible = cells.iter().any(|cell| cell.fault.action == *action);
             let untried = is_possible.then_some(Mark::NotTried);
-            marks.get(&(&**caller, &**call, *action)).copied().or(untried)
+            marks.get(&(&**caller, &**name, *action)).copied().or(untried)
         };
-        CallRow { caller: caller.clone(), call: call.clone(), marks: actions.iter().map(mark).collect() }
+        let details = Some(detail.as_str()).filter(|it| !it.is_empty()).into_iter().chain(recorded.line());
+        let details = Vec::from_iter(details).join("; ");
+        let call = if details.is_empty() { name.clone() } else { format!("{name} ({details})") };
+        CallRow { caller: caller.clone(), call, marks: actions.iter().map(mark).collect() }
     };
-    let calls = cells
-        .chunk_by(|one, next| (&one.fault.caller, &one.fault.call) == (&next.fault.caller, &next.fault.call));
-    let mut calls = Vec::from_iter(calls.map(of_call));
+    let mut calls =
+        Vec::from_iter(recorded.iter().zip(&cells).filter(|(_, cells)| !cells.is_empty()).map(of_call));
     calls.sort_by(|one, other| one.caller.cmp(&other.caller));
     let faults = actions.iter().map(|action| action.name()).collect();
-    (!calls.is_empty()).then(|| CallTable { faults, calls, notes: notes(rows) })
+    let mut notes = notes(rows);
+    if let spared @ 1.. = recorded.iter().filter(|call| call.is_spared()).count() {
+        notes.push(format!(
+            "calls that get no faults, because only fixtures and assertions make them: {spared}"
+        ));
+    }
+    (!calls.is_empty()).then_some(CallTable { faults, calls, notes })
 }
 
 /// What the table does not show.
@@ -243,7 +243,8 @@ fn later_occurrences(rows: &Rows) -> Option<String> {
         swept(rows).filter(|(_, swept)| swept.faults.len() == 1).map(|(_, swept)| &swept.faults[0]),
     );
     let cells = cells(rows);
-    let left = cells.iter().filter(|cell| !cell.is_required && !tried.contains(&cell.fault)).count();
+    let left =
+        cells.iter().filter(|cell| cell.need == Need::Optional && !tried.contains(&cell.fault)).count();
     let is_cut = cells.iter().any(|cell| cell.fault.nth == OCCURRENCES_MAX);
     let beyond =
         if is_cut { format!(", and all beyond occurrence {OCCURRENCES_MAX}") } else { String::new() };

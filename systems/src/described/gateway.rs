@@ -5,7 +5,7 @@ use super::description::ClusterDescription;
 use super::reachable::addresses;
 use super::template::NodeVariables;
 use crate::exec;
-use crate::proxy::{CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded};
+use crate::proxy::{CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded, TestEvents};
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -65,7 +65,7 @@ impl DescribedSystem {
         nodes: &[NodeId],
         proxy: &ConnectionProxy,
         (user, ip): (&Network, Ipv4Addr),
-        caller: &str,
+        (caller, events): (&str, &TestEvents),
         faults: &CallFaults,
     ) -> Result<Gateway, Cause> {
         let calls = CallLog::default();
@@ -75,7 +75,13 @@ impl DescribedSystem {
         let mut client_port = None;
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
             let node = self.description.node_of(instance);
-            let caller = Caller { name: caller.into(), node, log: calls.clone(), faults: faults.clone() };
+            let caller = Caller {
+                name: caller.into(),
+                node,
+                log: calls.clone(),
+                faults: faults.clone(),
+                events: events.clone(),
+            };
             let entrance = Entrance { network: Some(user.clone()), ip, caller: Some(caller) };
             for (name, port) in &mut variables.ports {
                 let address = format!("{}:{port}", variables.ip);

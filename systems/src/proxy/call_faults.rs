@@ -4,15 +4,17 @@
 //! driver may reconnect within a millisecond.
 
 use super::call_log::{Calls, locked};
-use super::calls::{Kind, Message, Shape};
-use super::writes::Write;
-use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Hit, Lull, Reply, Step};
+use super::calls::{Effect, Kind, Message, Shape, Write, is_named};
+use super::ledger::{Delivery, Ledger};
+use super::strike::Strike;
+use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Lull, Reply, Step};
+use elenchus_core::command_run::Repetition;
+use elenchus_core::origin::Origin;
 use elenchus_core::process::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::watch;
 
 /// How many messages are recorded before the first fault, and after each.
 const STEPS_BEFORE: usize = 6;
@@ -38,27 +40,13 @@ struct State {
     recovery: BTreeMap<String, Calls>,
     /// For each caller and call, its last value since the first fault, and the longest time without one.
     values: BTreeMap<(String, String), (Instant, Duration)>,
+    ledger: Ledger,
 }
 
-/// A fault that has hit. The proxy carries out what happens to its connection, and the trial the rest.
-#[derive(Clone)]
-pub struct Strike {
-    pub fault: CallFault,
-    /// The node to which the call went.
-    pub node: NodeId,
-    pub(super) began: Instant,
-    /// The write that the server had just committed.
-    write: Option<Write>,
-    course: watch::Sender<Course>,
-}
-
-/// What has followed a fault so far.
-#[derive(Default)]
-struct Course {
-    ended: Option<Instant>,
-    has_given_up: bool,
-    overtaken_by: Option<String>,
-    is_write_repeated: bool,
+/// A message, with the test and the lines that it belongs to.
+pub(super) struct Seen {
+    pub message: Message,
+    pub origin: Arc<Origin>,
 }
 
 /// One connection of an application.
@@ -83,6 +71,7 @@ impl CallFaults {
             steps_left: 0,
             recovery: BTreeMap::new(),
             values: BTreeMap::new(),
+            ledger: Ledger::default(),
         };
         (CallFaults(Arc::new(Mutex::new(state))), strikes)
     }
@@ -105,48 +94,45 @@ impl CallFaults {
         }
     }
 
-    pub(super) fn is_watching(&self) -> bool {
-        locked(&self.0).is_watching
-    }
-
     pub(super) fn connection(&self, caller: &str, node: &NodeId) -> Connection {
         let mut state = locked(&self.0);
         state.connections += 1;
         Connection { caller: caller.into(), node: node.clone(), number: state.connections }
     }
 
-    /// Returns the fault that hits this message. `write` is what the server has committed with it.
-    pub(super) fn see(
-        &self,
-        connection: &Connection,
-        message: &Message,
-        write: Option<Write>,
-    ) -> Option<Strike> {
+    /// Returns the fault that hits this message.
+    pub(super) fn see(&self, connection: &Connection, seen: &Seen) -> Option<Strike> {
         let mut state = locked(&self.0);
         if !state.is_watching {
             return None;
         }
         if let Some(began) = state.strikes.first().map(|first| first.began) {
-            state.time(connection, message, began);
-            state.recovery.entry(connection.caller.clone()).or_default().count(message.clone());
+            state.time(connection, &seen.message, began);
+            state.recovery.entry(connection.caller.clone()).or_default().count(seen);
         }
-        for earlier in state.strikes.iter().filter(|earlier| write.is_some() && earlier.write == write) {
-            earlier.course.send_modify(|course| course.is_write_repeated = true);
-        }
-        let strike = state.strike(connection, message, write);
-        state.record(connection, message, strike.as_ref().map(|strike| strike.fault.action));
+        state.strikes.iter().for_each(|earlier| earlier.follow(connection, seen));
+        let strike = state.strike(connection, seen);
+        state.record(connection, seen, strike.as_ref().map(|strike| strike.fault.action));
         strike
+    }
+
+    /// Counts the writes that have taken effect with this message.
+    pub(super) fn count_writes(&self, connection: &Connection, seen: &Seen, delivery: Delivery) {
+        for write in seen.committed() {
+            locked(&self.0).ledger.commit(&connection.caller, write, delivery);
+        }
+    }
+
+    /// The writes that have taken effect several times since this was last asked.
+    pub fn take_repetitions(&self) -> Vec<Repetition> {
+        locked(&self.0).ledger.take_repetitions()
     }
 }
 
 impl State {
-    fn strike(&mut self, connection: &Connection, message: &Message, write: Option<Write>) -> Option<Strike> {
+    fn strike(&mut self, connection: &Connection, seen: &Seen) -> Option<Strike> {
         let fault = self.pending.front()?;
-        let is_right_kind = match reply_of(message.kind) {
-            None => fault.action.is_at_request(),
-            Some(reply) => !fault.action.is_at_request() && fault.reply.is_none_or(|wanted| wanted == reply),
-        };
-        if !is_right_kind || fault.caller != connection.caller || fault.call != message.name {
+        if fault.caller != connection.caller || !seen.is_meant_by(fault) {
             return None;
         }
         self.matches += 1;
@@ -154,13 +140,7 @@ impl State {
             return None;
         }
         self.matches = 0;
-        let strike = Strike {
-            fault: self.pending.pop_front()?,
-            node: connection.node.clone(),
-            began: Instant::now(),
-            write,
-            course: watch::Sender::default(),
-        };
+        let strike = Strike::new(self.pending.pop_front()?, connection, seen);
         self.strikes.push(strike.clone());
         // The receiver is gone only after the end of the trial.
         let _ = self.announce.send(strike.clone());
@@ -189,7 +169,7 @@ impl State {
         .collect()
     }
 
-    fn record(&mut self, connection: &Connection, message: &Message, fault: Option<Action>) {
+    fn record(&mut self, connection: &Connection, seen: &Seen, fault: Option<Action>) {
         let mut faults = self.strikes.iter().map(|strike| &strike.fault).chain(&self.pending);
         if !faults.any(|fault| fault.caller == connection.caller) {
             return;
@@ -206,64 +186,40 @@ impl State {
         self.exchange.push_back(Step {
             caller: connection.caller.clone(),
             connection: connection.number,
-            call: message.name.clone(),
-            reply: reply_of(message.kind),
+            call: seen.message.name.clone(),
+            reply: seen.reply(),
             fault,
         });
     }
 }
 
-impl Strike {
-    /// Notes that the fault is no longer in force. A silent or delayed connection then goes on.
-    pub fn end(&self) {
-        self.course.send_modify(|course| _ = course.ended.get_or_insert_with(Instant::now));
-    }
-
-    pub async fn ended(&self) {
-        // It has a sender itself, so the channel cannot close.
-        let _ = self.course.subscribe().wait_for(|course| course.ended.is_some()).await;
-    }
-
-    /// Ends it, because the caller has closed the connection.
-    pub(super) fn give_up(&self) {
-        self.course.send_modify(|course| course.has_given_up |= course.ended.is_none());
-        self.end();
-    }
-
-    /// Ends it, because the caller no longer waits for the reply, and has sent this call.
-    pub(super) fn overtake(&self, call: &str) {
-        self.course.send_modify(|course| {
-            if course.ended.is_none() {
-                course.overtaken_by = Some(call.into());
-            }
-        });
-        self.end();
-    }
-
-    fn hit(&self) -> Hit {
-        let course = self.course.borrow();
-        let ms = |until: Instant| until.duration_since(self.began).as_millis() as u64;
-        let repeated_write = if course.is_write_repeated { self.write.clone() } else { None };
-        Hit {
-            fault: self.fault.clone(),
-            before_end_ms: ms(Instant::now()),
-            lasted_ms: course.ended.map(ms),
-            has_given_up: course.has_given_up,
-            overtaken_by: course.overtaken_by.clone(),
-            is_at_commit: self.write.is_some(),
-            repeated_write: repeated_write.map(|write| write.call),
+impl Seen {
+    /// `None` for a request.
+    pub fn reply(&self) -> Option<Reply> {
+        match self.message.kind {
+            Kind::Request => None,
+            Kind::Reply(Shape::Value) => Some(Reply::Value),
+            Kind::Reply(Shape::Empty) => Some(Reply::Empty),
+            Kind::Reply(Shape::Error) => Some(Reply::Error),
+            Kind::Push => Some(Reply::Push),
         }
     }
-}
 
-/// `None` for a request.
-fn reply_of(kind: Kind) -> Option<Reply> {
-    match kind {
-        Kind::Request => None,
-        Kind::Reply(Shape::Value) => Some(Reply::Value),
-        Kind::Reply(Shape::Empty) => Some(Reply::Empty),
-        Kind::Reply(Shape::Error) => Some(Reply::Error),
-        Kind::Push => Some(Reply::Push),
+    /// The writes that have taken effect with it.
+    pub fn committed(&self) -> &[Write] {
+        match &self.message.effect {
+            Effect::Committed(writes) => writes,
+            Effect::None | Effect::Uncommitted => &[],
+        }
+    }
+
+    fn is_meant_by(&self, fault: &CallFault) -> bool {
+        let is_right_kind = match self.reply() {
+            None => fault.action.is_at_request(),
+            Some(reply) => !fault.action.is_at_request() && fault.reply.is_none_or(|wanted| wanted == reply),
+        };
+        let is_right_test = fault.test.is_none() || fault.test.as_deref() == self.origin.body();
+        is_right_kind && is_right_test && is_named(&fault.call, &self.message.name)
     }
 }
 

@@ -1,7 +1,7 @@
 //! What a call fault does to its connection, once everything before its message has been delivered.
 
-use super::call_faults::Strike;
 use super::relay::reset;
+use super::strike::Strike;
 use elenchus_core::call_fault::Action;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, copy, sink};

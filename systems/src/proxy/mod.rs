@@ -9,8 +9,9 @@
 //! | `route` | accepts the connections to one address |
 //! | `relay` | forwards one connection, and disrupts it |
 //! | `tap` | watches one connection of an application |
-//! | `calls`, `call_log`, `writes` | name its calls; count them; recognise a write that is committed twice |
-//! | `call_faults`, `cut` | wait for the call that has a fault; do that to its connection |
+//! | `calls`, `call_log`, `ledger` | decode its calls; count them; count how often each write takes effect |
+//! | `test_events` | learns from the plugins of test runners where each call comes from |
+//! | `call_faults`, `cut`, `strike` | wait for the call that has a fault; do that to its connection; see what follows |
 //! | `faults` | the fault in force on a node, and the requests that it has affected |
 
 mod call_faults;
@@ -18,22 +19,28 @@ mod call_log;
 mod calls;
 mod cut;
 mod faults;
+mod ledger;
 mod relay;
 mod route;
+mod strike;
 mod tap;
+mod test_events;
 #[cfg(test)]
 mod tests;
-mod writes;
 
 #[doc(hidden)]
-pub use call_faults::{CallFaults, Strike};
+pub use call_faults::CallFaults;
 pub(crate) use call_log::CallLog;
 #[doc(hidden)]
-pub use calls::adds_data;
+pub use calls::is_named;
 #[doc(hidden)]
 pub use cut::{DELAY_MAX, SILENCE_MAX};
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
+#[doc(hidden)]
+pub use strike::Strike;
 pub(crate) use tap::Caller;
+#[doc(hidden)]
+pub use test_events::TestEvents;
 
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault_spec::ConnectionFault;

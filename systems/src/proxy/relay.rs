@@ -4,10 +4,10 @@
 //! after an orderly close, a truncated message could pass for a complete one. Only a call fault, which knows where a
 //! message ends, may close it.
 
-use super::call_faults::Strike;
 use super::calls::Side;
 use super::cut::{self, Cut};
 use super::faults::{Fate, Hold, NodeFaults, Part};
+use super::strike::Strike;
 use super::tap::Tap;
 use elenchus_core::call_fault::Action;
 use std::future::pending;
@@ -76,7 +76,9 @@ pub(super) async fn relay(
             let lost = async {
                 match part {
                     Part::Request => lose_request(&mut client, is_silent, &hold).await,
-                    Part::Reply => lose_reply(&mut client, &mut node, &request, is_silent, &hold).await,
+                    Part::Reply => {
+                        lose_reply((&mut client, &mut node), &request, is_silent, &hold, observers).await
+                    }
                 }
             };
             tokio::select! {
@@ -212,11 +214,11 @@ async fn lose_request(client: &mut TcpStream, is_silent: bool, hold: &Hold) -> i
 /// Delivers the request and waits for the beginning of its reply; if it is silent, also until the
 /// client gives up.
 async fn lose_reply(
-    client: &mut TcpStream,
-    node: &mut TcpStream,
+    (client, node): (&mut TcpStream, &mut TcpStream),
     request: &[u8],
     is_silent: bool,
     hold: &Hold,
+    observers: &Observers<'_>,
 ) -> io::Result<()> {
     let (mut from_node, mut to_node) = node.split();
     // The request may have further parts.
@@ -225,7 +227,17 @@ async fn lose_reply(
         tokio::io::copy(client, &mut to_node).await?;
         to_node.shutdown().await
     };
-    let reply = async { from_node.read_u8().await.map(|_| hold.count()) };
+    let reply = async {
+        let mut beginning = Vec::with_capacity(BUFFER);
+        if from_node.read_buf(&mut beginning).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        hold.count();
+        // It tells whether a write has taken effect.
+        observers.tap.iter().for_each(Tap::close);
+        observers.watch(Side::Server, &beginning);
+        Ok(())
+    };
     if is_silent {
         return tokio::try_join!(requests, reply).map(drop);
     }

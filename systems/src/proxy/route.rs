@@ -219,7 +219,7 @@ impl Route {
         loop {
             match listener.accept().await {
                 Ok((client, peer)) if !self.admits(peer) => reset([client]),
-                Ok((client, _)) => drop(tokio::spawn(self.clone().connect(client))),
+                Ok((client, peer)) => drop(tokio::spawn(self.clone().connect(client, peer))),
                 // Out of file descriptors, for example.
                 Err(_) => sleep(RETRY_PAUSE).await,
             }
@@ -230,7 +230,7 @@ impl Route {
         self.entrance.network.as_ref().is_none_or(|network| network.admits(self.local, peer))
     }
 
-    async fn connect(self: Arc<Route>, client: TcpStream) {
+    async fn connect(self: Arc<Route>, client: TcpStream, peer: SocketAddr) {
         let dialled = self.dialled().pop();
         let node = match dialled {
             Some((_, node)) => TcpStream::from_std(node),
@@ -238,7 +238,7 @@ impl Route {
         };
         match node {
             Ok(node) => {
-                let tap = self.entrance.caller.as_ref().map(Tap::new);
+                let tap = self.entrance.caller.as_ref().map(|caller| Tap::new(caller, peer.port()));
                 relay(client, node, &self.faults, &Observers { requests: &self.requests, tap }).await;
             }
             Err(_) => {

@@ -1,13 +1,16 @@
 //! Watches one connection of an application: counts its calls, and finds the message at which it has a fault.
 
-use super::call_faults::{CallFaults, Connection, Strike};
+use super::call_faults::{CallFaults, Connection, Seen};
 use super::call_log::{CallLog, locked};
 use super::calls::{Conversation, Kind, Position, Side};
 use super::cut::Cut;
-use super::writes::Writes;
+use super::ledger::Delivery;
+use super::strike::Strike;
+use super::test_events::TestEvents;
 use elenchus_core::call_fault::Action;
+use elenchus_core::origin::Origin;
 use elenchus_core::process::NodeId;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// A caller that sends its next call sooner than this has not timed out, but has several calls in flight.
@@ -20,62 +23,71 @@ pub(crate) struct Caller {
     pub node: NodeId,
     pub log: CallLog,
     pub faults: CallFaults,
+    pub events: TestEvents,
 }
 
 /// The two directions of its connection are forwarded concurrently.
 pub(super) struct Tap {
     caller: Caller,
     connection: Connection,
+    port: u16,
     state: Mutex<State>,
 }
 
 struct State {
     conversation: Conversation,
-    /// `None` in a trial without call faults.
-    writes: Option<Writes>,
+    /// That of the last request, which its replies share.
+    origin: Arc<Origin>,
     last_request: Instant,
     /// The fault that holds a reply.
     delay: Option<Strike>,
+    /// What becomes of further replies.
+    delivery: Delivery,
 }
 
 impl Tap {
-    pub fn new(caller: &Caller) -> Tap {
+    /// `port` is that of the client.
+    pub fn new(caller: &Caller, port: u16) -> Tap {
         let state = State {
             conversation: Conversation::default(),
-            writes: caller.faults.is_watching().then(Writes::default),
+            origin: caller.events.current_test(),
             last_request: Instant::now(),
             delay: None,
+            delivery: Delivery::Delivered,
         };
         let connection = caller.faults.connection(&caller.name, &caller.node);
-        Tap { caller: caller.clone(), connection, state: Mutex::new(state) }
+        Tap { caller: caller.clone(), connection, port, state: Mutex::new(state) }
     }
 
     /// Returns the fault that hits a message in these bytes.
     pub fn watch(&self, side: Side, bytes: &[u8]) -> Option<Cut> {
-        let State { conversation, writes, last_request, delay } = &mut *locked(&self.state);
-        let Some(writes) = writes else {
-            conversation.watch(side, bytes, &mut |message, _| self.caller.log.count(message));
-            return None;
-        };
+        let State { conversation, origin, last_request, delay, delivery } = &mut *locked(&self.state);
+        let Caller { log, faults, events, .. } = &self.caller;
         if side == Side::Client {
-            writes.send(bytes);
+            *origin = events.origin_of_request(self.port);
         }
-        let mut cut = None;
+        let mut cut: Option<Cut> = None;
         let mut start = 0;
-        conversation.watch(side, bytes, &mut |message, Position { unread, is_in_transaction }| {
-            if cut.is_some() {
-                return;
+        conversation.watch(side, bytes, &mut |message, Position { unread }| {
+            let origin = if message.kind == Kind::Push { events.current_test() } else { origin.clone() };
+            let seen = Seen { message, origin };
+            if let Some(Cut { strike, .. }) = &cut {
+                strike.withhold(&seen);
+                return faults.count_writes(&self.connection, &seen, Delivery::Lost);
             }
-            if message.kind == Kind::Request {
+            if seen.message.kind == Kind::Request {
                 let has_waited = |strike: &&Strike| strike.began.max(*last_request).elapsed() >= TIMEOUT_MIN;
-                delay.iter().filter(has_waited).for_each(|strike| strike.overtake(&message.name));
+                delay.iter().filter(has_waited).for_each(|strike| strike.overtake(&seen.message.name));
                 *last_request = Instant::now();
             }
-            let write = writes.see(&message, is_in_transaction);
-            let strike = self.caller.faults.see(&self.connection, &message, write);
-            cut = strike.map(|strike| Cut { at: start, strike });
+            cut = faults.see(&self.connection, &seen).map(|strike| Cut { at: start, strike });
             start = bytes.len().saturating_sub(unread);
-            self.caller.log.count(message);
+            faults.count_writes(
+                &self.connection,
+                &seen,
+                if cut.is_some() { Delivery::Lost } else { *delivery },
+            );
+            log.count(&seen);
         });
         if let Some(Cut { strike, .. }) =
             cut.as_ref().filter(|cut| cut.strike.fault.action == Action::DelayReply)
@@ -85,9 +97,11 @@ impl Tap {
         cut
     }
 
-    /// Notes that the client sends nothing more.
+    /// Notes that the client has left, or that a fault keeps all further replies from it.
     pub fn close(&self) {
-        locked(&self.state).delay.iter().for_each(Strike::give_up);
+        let mut state = locked(&self.state);
+        state.delivery = Delivery::Lost;
+        state.delay.iter().for_each(Strike::give_up);
     }
 }
 

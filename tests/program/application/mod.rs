@@ -2,11 +2,13 @@
 
 mod calls;
 mod connections;
+mod evidence;
 mod faults;
 mod files;
 mod fixtures;
 mod lifetime;
 mod output;
+mod runners;
 mod runs;
 mod secrets;
 mod sweeps;

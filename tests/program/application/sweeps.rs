@@ -6,7 +6,7 @@ use crate::common::live::User;
 use crate::common::parallel::side_by_side;
 
 /// A project whose server counts orders.
-fn counter() -> Option<Project> {
+pub(super) fn counter() -> Option<Project> {
     counter_of(User::Myself)
 }
 
@@ -30,12 +30,12 @@ const WORKER: &str = "--worker 'python3 leases.py worker'";
 
 impl Project {
     /// Runs a trial with these items of `application.call-faults`. `rest` has further flags, and the command.
-    fn with_call_faults(&self, faults: &str, rest: &str) -> Ended {
+    pub(super) fn with_call_faults(&self, faults: &str, rest: &str) -> Ended {
         self.run(&format!("test campaign.toml --set 'application.call-faults=[{faults}]' {rest}"))
     }
 }
 
-const LOST_REPLY: &str = r#"{ action = "lose-reply", call = "POST /orders/#" }"#;
+pub(super) const LOST_REPLY: &str = r#"{ action = "lose-reply", call = "POST /orders/#" }"#;
 
 #[test]
 fn a_lost_reply_is_a_violation_only_if_the_write_is_then_repeated() {
@@ -62,9 +62,9 @@ fn a_pipeline_does_not_hide_a_failed_test_and_a_retry_accuses_nobody() {
     let restart = r#"{ action = "restart", call = "GET /orders/#" }"#;
     let warning = "the script hides the exit code";
     let cases = [
-        (LOST_REPLY, "retries", piped, 1, [warning, "failed in test_once"]),
+        (LOST_REPLY, "retries", piped, 1, [warning, "failed in test_orders.Orders.test_once"]),
         (LOST_REPLY, "checks", piped, 0, [warning, "the command passed"]),
-        (restart, "waits", retried, 2, ["failed in test_once", "if that is allowed"]),
+        (restart, "waits", retried, 2, ["failed in test_orders.Orders.test_once", "if that is allowed"]),
     ];
     side_by_side(cases, |(fault, mode, script, code, said)| {
         let Some(project) = counter() else { return };
@@ -153,7 +153,7 @@ fn full_only_a_hunt_tells_a_late_job_from_a_lost_one() {
 fn gate_only_a_complete_hunt_of_a_correct_application_is_valid_without_privileges() {
     let Some(project) = counter_of(User::Nobody) else { return };
     let hunt = project.run("hunt campaign.toml --jobs 4 -- python3 counter.py test fails");
-    hunt.expect(0, &["14 passed", "findings: 0;"]);
+    hunt.expect(0, &["died of the fault", "findings: 0;"]);
 }
 
 #[test]
@@ -195,7 +195,8 @@ fn gate_only_a_worker_that_stalls_after_a_call_fault_is_a_violation() {
     let fault = r#"{ action = "lose-request", caller = "worker", call = "exchange 2" }"#;
     let stalled =
         project.with_call_faults(fault, "--worker 'python3 jobs.py worker stalls' -- python3 jobs.py test");
-    stalled.expect(1, &["stall", "it passed once the workers were restarted"]);
+    stalled
+        .expect(1, &["the worker no longer got anything from", "it passed once the workers were restarted"]);
 }
 
 #[test]

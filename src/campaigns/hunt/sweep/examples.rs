@@ -18,6 +18,6 @@ pub(super) fn recording() -> Swept {
 
 /// A trial with one fault at the call, after which the command made the call again.
 pub(super) fn trial(action: Action, outcome: Outcome) -> Swept {
-    let fault = CallFault { action, caller: COMMAND.into(), call: CALL.into(), reply: None, nth: 1 };
+    let fault = CallFault::at(action, COMMAND, CALL);
     Swept { faults: vec![fault], outcome, calls: calls(), ..Swept::default() }
 }

@@ -188,7 +188,8 @@ impl<'a> Sweep<'a> {
         (self.is_parallel && self.running.is_empty() && self.due.is_empty()).then_some(row)
     }
 
-    fn after_try(&mut self, row: Row, job: Job, may_retry: bool, earlier: &Rows) -> Option<Row> {
+    fn after_try(&mut self, mut row: Row, job: Job, may_retry: bool, earlier: &Rows) -> Option<Row> {
+        doubt_fewer_tests(&mut row, earlier);
         let Swept { outcome, run_ms, .. } = row.sweep.clone().unwrap_or_default();
         if outcome == Outcome::FailedWithoutFault {
             self.serialise("the command has failed without a fault");
@@ -330,6 +331,20 @@ impl Trials for Sweep<'_> {
         } else {
             self.retention.admit(row, earlier, &[]);
         }
+    }
+}
+
+/// A trial compares its own runs, but that of a command which passes only once has no run without faults.
+fn doubt_fewer_tests(row: &mut Row, earlier: &Rows) {
+    let recorded = sweep::recordings(earlier).iter().map(|(swept, _)| swept.tests_ran).min().unwrap_or(0);
+    if let Some(swept) = &mut row.sweep
+        && row.end == Ending::Valid
+        && swept.outcome == Outcome::Passed
+        && swept.tests_ran < recorded
+    {
+        row.why = format!("the command ran only {} of its {recorded} tests", swept.tests_ran);
+        row.end = Ending::Unknown;
+        swept.outcome = Outcome::Undecided;
     }
 }
 

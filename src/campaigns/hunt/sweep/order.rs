@@ -1,10 +1,12 @@
 //! The faults that a sweep has yet to try, with the likeliest to show a bug first.
 
 use crate::check::observers::call_faults::{Outcome, Swept};
-use crate::store::results::sweep::{self, Cell};
+use crate::store::results::cells::{Aim, Cell, Need};
+use crate::store::results::sweep;
 use crate::store::results::{Ending, Row, Rows, Shard};
 use elenchus_core::application_call::ApplicationCall;
-use elenchus_core::call_fault::{Action, CallFault, Reply};
+use elenchus_core::call_fault::{ANY, Action, CallFault, Reply};
+use elenchus_systems::proxy::is_named;
 use std::collections::BTreeSet;
 
 /// What is added to the rank of a cell, which is then tried later.
@@ -14,6 +16,7 @@ const QUERY: u32 = 7;
 const KILL_WITHOUT_WORK: u32 = 25;
 const OTHER_REPLY: u32 = 20;
 const LATER_OCCURRENCE: u32 = 26;
+const OCCURRENCE_RANKS: u64 = 20;
 /// One such trial has shown that the caller lacks a timeout, and each is slow.
 const SILENCE_WITHOUT_TIMEOUT: u32 = 30;
 
@@ -73,7 +76,8 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    fn of(Cell { fault, is_required, is_of_startup }: Cell) -> Candidate {
+    fn of(Cell { fault, need, is_of_startup }: Cell) -> Candidate {
+        let is_required = need != Need::Optional;
         let has_no_value = matches!(fault.reply, Some(Reply::Empty | Reply::Error));
         let additions = [
             (is_setup(&fault.call), SETUP_CALL),
@@ -81,7 +85,8 @@ impl Candidate {
             (verb(&fault.call) == "select", QUERY),
             (is_of_startup && fault.action == Action::KillCaller, KILL_WITHOUT_WORK),
             (!is_required && fault.nth == 1, OTHER_REPLY),
-            (fault.nth > 1, LATER_OCCURRENCE + fault.nth as u32),
+            (!is_required && fault.nth > 1, LATER_OCCURRENCE),
+            (fault.nth > 1, fault.nth.min(OCCURRENCE_RANKS) as u32),
         ];
         let added: u32 = additions.iter().filter(|(applies, _)| *applies).map(|(_, rank)| rank).sum();
         Candidate { rank: rank_of(fault.action) + added, faults: vec![fault], is_required }
@@ -93,6 +98,7 @@ pub(super) struct Order {
     taken: usize,
     /// Each caller and call of the recordings, with each kind of its replies; `None` for its requests.
     recorded: BTreeSet<(String, String, Option<Reply>)>,
+    aim: Aim,
     /// The second faults so far, each with the action before it. Most first faults lead to the same recovery.
     paired: BTreeSet<(Action, CallFault)>,
     /// The faults that have shown a violation on their own. As a second fault, each would only show it again.
@@ -103,13 +109,15 @@ impl Order {
     /// What is left after these trials, among which are all recordings.
     pub fn new(rows: &Rows, shard: Shard) -> Order {
         let cells = sweep::cells(rows);
+        let calls = Vec::from_iter(sweep::recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
         let message = |cell: &Cell| (cell.fault.caller.clone(), cell.fault.call.clone(), cell.fault.reply);
         let recorded = cells.iter().map(message).collect();
+        let aim = Aim::of(calls);
         let left = cells.into_iter().filter(|cell| shard.has_call(&cell.fault)).map(Candidate::of).collect();
         let done = Vec::from_iter(rows.values().filter_map(|row| Some(&row.sweep.as_ref()?.faults)));
         let pair = |faults: &&Vec<CallFault>| Some((faults.first()?.action, faults.get(1)?.clone()));
         let paired = done.iter().filter_map(pair).collect();
-        let mut order = Order { left, taken: 0, recorded, paired, failing: Vec::new() };
+        let mut order = Order { left, taken: 0, recorded, aim, paired, failing: Vec::new() };
         order.left.retain(|candidate| !done.contains(&&candidate.faults));
         rows.values().for_each(|row| order.learn(row));
         order
@@ -135,6 +143,13 @@ impl Order {
     pub fn trim(&self, swept: &mut Swept) {
         swept.lulls.clear();
         let [first] = &swept.faults[..] else { return swept.calls.clear() };
+        // A second fault hits the first occurrence.
+        swept.calls.retain(|call| call.senders.first().is_none_or(|first| self.aim.includes(call, first)));
+        swept.calls.iter_mut().for_each(|call| call.senders.clear());
+        // No other trial would reach a call with the same random name.
+        let patterns =
+            Vec::from_iter(self.recorded.iter().map(|(_, name, _)| name).filter(|name| name.contains(ANY)));
+        swept.calls.retain(|call| !patterns.iter().any(|pattern| is_named(pattern, &call.name)));
         let (new, known): (Vec<_>, Vec<_>) = swept.calls.drain(..).partition(|call| self.is_new(call));
         let new = new.into_iter().filter(|call| !is_setup(&call.name)).take(NEW_CALLS_MAX);
         let known = known.into_iter().filter(|call| call.caller == first.caller).take(KNOWN_CALLS_MAX);
@@ -177,13 +192,7 @@ impl Order {
             let rank = rank + after_first + if verb(&call.name) == "select" { QUERY } else { 0 };
             let has_reply = Reply::ALL.iter().any(|kind| call.replies(*kind) > 0);
             let is_possible = if action.is_at_request() { call.requests > 0 } else { has_reply };
-            let second = CallFault {
-                action,
-                caller: call.caller.clone(),
-                call: call.name.clone(),
-                reply: None,
-                nth: 1,
-            };
+            let second = CallFault::at(action, &call.caller, &call.name);
             if is_possible && self.paired.insert((first.action, second.clone())) {
                 self.left.push(Candidate { faults: vec![first.clone(), second], is_required: false, rank });
             }

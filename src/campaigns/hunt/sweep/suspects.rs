@@ -70,8 +70,8 @@ impl Suspect {
 
 /// Whether a call after a fault has done some of the test's work, and is not just a heartbeat.
 ///
-/// A heartbeat that has several values within a recording is too frequent to have a lull. The calls of a single job have
-/// one value in each recording, and only one after the fault, where a heartbeat would have recurred.
+/// The calls of a job have values in every recording, and no more of them however long the workers are given. A heartbeat
+/// goes on for all that time.
 fn is_work(call: &ApplicationCall, rows: &Rows) -> bool {
     let values = |call: &ApplicationCall| call.values + call.pushes;
     let is_same = |other: &&ApplicationCall| {
@@ -79,9 +79,10 @@ fn is_work(call: &ApplicationCall, rows: &Rows) -> bool {
     };
     let values_in = |swept: &Swept| swept.calls.iter().find(is_same).map_or(0, values);
     let recorded = Vec::from_iter(recordings(rows).into_iter().map(|(swept, _)| values_in(swept)));
-    let is_of_many_jobs = values(call) > 0 && recorded.iter().any(|count| *count > 1);
-    let is_of_one_job = values(call) == 1 && recorded.iter().all(|count| *count == 1);
-    call.caller != COMMAND && (is_of_many_jobs || is_of_one_job)
+    let most = recorded.iter().copied().max().unwrap_or(0);
+    // A job that is recovered may be taken a second time.
+    let is_bounded = values(call) <= most + u64::from(most > 1);
+    call.caller != COMMAND && values(call) > 0 && is_bounded && !recorded.contains(&0)
 }
 
 fn signatures(row: &Row) -> BTreeSet<String> {

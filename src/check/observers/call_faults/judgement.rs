@@ -1,14 +1,17 @@
 //! Decides what the runs of a command mean, given the faults that have hit its calls.
 
+use super::super::runs::{is_surplus, shortfall};
+use super::super::test_errors::Reason;
 use super::Outcome;
-use crate::run::application::first_error::Summary;
+use crate::check::checks::audit::message_identity;
+use crate::run::application::runners::console::Summary;
 use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
 use elenchus_core::call_fault::{Action, Hit};
 use elenchus_core::code_span::code;
-use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
+use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind};
+use elenchus_core::origin::Role;
 use elenchus_core::verdict::Validity;
-use elenchus_systems::proxy::adds_data;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
 const PROMPT_MS: u64 = 1_500;
@@ -31,6 +34,8 @@ pub(super) struct Judgement<'e> {
     pub validity: Validity,
     pub class: &'static str,
     pub sentence: String,
+    /// What the trials with the same cause share.
+    pub identity: String,
     /// The run whose error it is about.
     pub run: &'e CommandRun,
 }
@@ -38,16 +43,16 @@ pub(super) struct Judgement<'e> {
 /// How a run has failed, as a predicate; `None` if it passed.
 pub(super) fn failure(run: &CommandRun) -> Option<String> {
     let how = run.failure.as_ref()?;
-    let test = match &run.failed_tests[..] {
-        [] => String::new(),
-        [only] => format!(" in {only}"),
-        [one, other] => format!(" in {one} and {other}"),
-        [first, others @ ..] => format!(" in {first} and {} other tests", others.len()),
+    let Some(reason) = Reason::of(run).filter(|_| !run.has_hung) else { return Some(how.clone()) };
+    let own = reason.failure.and_then(|failure| failure.test.as_ref());
+    let test = match (own.or(run.failed_tests.first()), run.failed_tests.len()) {
+        (None, _) => String::new(),
+        (Some(test), ..=1) => format!(" in {test}"),
+        (Some(test), 2) => format!(" in {test} and another test"),
+        (Some(test), all) => format!(" in {test} and {} other tests", all - 1),
     };
-    Some(match &run.error {
-        Some(error) if !run.has_hung => format!("failed{test} with {}", code(&error.message)),
-        _ => how.clone(),
-    })
+    let line = reason.line().map(|line| format!(" at {line}")).unwrap_or_default();
+    Some(format!("failed{test} with {}{line}", code(&reason.error.message)))
 }
 
 impl<'e> Evidence<'e> {
@@ -55,19 +60,37 @@ impl<'e> Evidence<'e> {
     pub fn story(&self) -> String {
         let of_hit = |hit: &Hit| {
             let mut clauses = vec![hit.fault.to_string()];
+            clauses.extend(hit.origin.frames.first().map(|line| format!("the call came from {line}")));
+            clauses
+                .extend((!hit.detail.is_empty()).then(|| format!("the script calls {}", code(&hit.detail))));
             clauses.extend(hit.overtaken_by.iter().map(|next| {
                 format!(
                     "the caller gave up and sent {} on the same connection, where the late reply came first",
                     code(next)
                 )
             }));
-            clauses.extend(hit.repeated_write.iter().map(|write| {
-                let write = if *write == hit.fault.call { "it".into() } else { code(write) };
+            clauses.extend(hit.raced_write.iter().map(|write| {
+                format!(
+                    "another connection committed {} meanwhile, and then the caller did so too",
+                    code(write)
+                )
+            }));
+            clauses.extend(self.duplicate_after(hit).map(|write| {
+                let write = if write == hit.fault.call { "it".into() } else { code(write) };
                 format!("the caller sent {write} again, and the server ran it twice")
             }));
             clauses.join("; ")
         };
         Vec::from_iter(self.hits.iter().map(of_hit)).join("; then ")
+    }
+
+    /// The write that has taken effect more often than it does without faults.
+    pub fn duplicate(&self) -> Option<&'e str> {
+        self.hits.iter().find_map(|hit| self.duplicate_after(hit))
+    }
+
+    fn duplicate_after<'h>(&self, hit: &'h Hit) -> Option<&'h str> {
+        hit.repeated_write.as_deref().filter(|write| is_surplus(write, &self.runs[0], self.runs))
     }
 
     pub fn judge(&self) -> (Vec<Judgement<'e>>, Outcome) {
@@ -84,23 +107,77 @@ impl<'e> Evidence<'e> {
         }
     }
 
+    pub(super) fn judged(
+        &self,
+        run: &'e CommandRun,
+        validity: Validity,
+        class: &'static str,
+        sentence: String,
+    ) -> Judgement<'e> {
+        Judgement { validity, class, sentence, identity: self.identity(run, validity), run }
+    }
+
+    /// A failure is known by its test and its line. Without a line, a violation is known by the call of its fault, since a
+    /// message may have random data. An error that the user may allow keeps its message, so that no other passes for it.
+    fn identity(&self, run: &CommandRun, validity: Validity) -> String {
+        let reason = Reason::of(run).filter(|_| !run.has_hung);
+        let place = reason.as_ref().and_then(Reason::place);
+        let test = run.failed_tests.first().map_or("", String::as_str);
+        let fault = &self.hits[self.hits.len() - 1].fault;
+        match (validity, place, reason) {
+            (Validity::Invalid, Some(place), _) => place,
+            (Validity::Invalid, None, _) | (_, _, None) => {
+                format!("{test}\n{}\n{}", fault.caller, fault.call)
+            }
+            (_, Some(place), Some(reason)) => format!("{place}\n{}", reason.type_name()),
+            (_, None, Some(reason)) => format!("{test}\n{}", message_identity(&reason.error.message)),
+        }
+    }
+
     fn with_fault(&self) -> (Judgement<'e>, Outcome) {
         let run = &self.runs[0];
-        let judged = |validity, class, sentence| Judgement { validity, class, sentence, run };
-        let kept_waiting = self.hits.iter().any(has_no_timeout);
+        let unfinished =
+            |sentence| (self.judged(run, Validity::Unknown, UNFINISHED, sentence), Outcome::Undecided);
+        if let Some(shortfall) = shortfall(run, self.runs) {
+            return unfinished(format!("the command {shortfall}"));
+        }
         let Some(failure) = failure(run) else {
-            let outcome = if kept_waiting { Outcome::NoTimeout } else { Outcome::Passed };
-            return (judged(Validity::Valid, "", "the command passed".into()), outcome);
+            let outcome =
+                if self.hits.iter().any(has_no_timeout) { Outcome::NoTimeout } else { Outcome::Passed };
+            return (self.judged(run, Validity::Valid, "", "the command passed".into()), outcome);
         };
-        let failed = format!("the command {failure}");
+        let (judgement, outcome) = self.of_failure(format!("the command {failure}"));
+        let has_hit_fixture = self.hits.iter().any(|hit| hit.origin.role() == Role::Fixture);
+        if judgement.validity == Validity::Invalid && has_hit_fixture {
+            let sentence = judgement.sentence;
+            return unfinished(format!(
+                "{sentence}, but the fault hit a fixture; name a test with the fault's key `test`"
+            ));
+        }
+        (judgement, outcome)
+    }
+
+    /// The run with the faults has `failed`.
+    fn of_failure(&self, failed: String) -> (Judgement<'e>, Outcome) {
+        let run = &self.runs[0];
+        let judged = |validity, class, sentence| self.judged(run, validity, class, sentence);
         let violation = |class, outcome| (judged(Validity::Invalid, class, failed.clone()), outcome);
         let doubt = |sentence, outcome| (judged(Validity::Unknown, "error", sentence), outcome);
         let allowed = |outcome| (judged(Validity::Valid, "", format!("{failed}, which is allowed")), outcome);
-        let message = run.error.as_ref().map(|error| error.message.clone()).unwrap_or_default();
+        let error = Reason::of(run).map(|reason| reason.error);
+        let kind = error.as_ref().map_or(ErrorKind::Other, |error| error.kind);
+        let message = error.map(|error| error.message).unwrap_or_default();
         let or_late = if self.has_workers { Outcome::FailedOrLate } else { Outcome::Failed };
+        let kept_waiting = self.hits.iter().any(has_no_timeout);
+        let has_duplicate = self.duplicate().is_some();
 
-        match run.error.as_ref().map_or(ErrorKind::Other, |error| error.kind) {
+        match kind {
             ErrorKind::Programming if !run.has_hung => violation("programming-error", Outcome::Failed),
+            // The test has died before it could notice the duplicate, and the write may be safe to repeat.
+            ErrorKind::Connection if has_duplicate => doubt(failed, Outcome::Undecided),
+            ErrorKind::Timeout if has_duplicate && (kept_waiting || self.explains_timeout()) => {
+                doubt(failed, Outcome::Undecided)
+            }
             ErrorKind::Connection | ErrorKind::Timeout if kept_waiting => allowed(Outcome::NoTimeout),
             _ if kept_waiting && run.has_hung => allowed(Outcome::NoTimeout),
             // The work may only be overdue, or another worker may have done it a second time.
@@ -108,13 +185,16 @@ impl<'e> Evidence<'e> {
                 format!("{failed}, after the caller had kept waiting for its reply"),
                 Outcome::NoTimeout,
             ),
+            ErrorKind::Connection if !run.has_hung && !self.hits.iter().any(has_broken_connection) => {
+                doubt(format!("{failed}, although no connection was broken"), Outcome::Undecided)
+            }
             ErrorKind::Connection if !run.has_hung => allowed(Outcome::Allowed(message)),
             ErrorKind::Timeout if !run.has_hung && self.explains_timeout() => {
                 allowed(Outcome::Allowed(message))
             }
             // A test runner may stay alive after an error, because the test has not closed its connections.
             ErrorKind::Connection => {
-                doubt(format!("{failed}, after printing {}", code(&message)), Outcome::Undecided)
+                doubt(format!("{failed}, after an error with {}", code(&message)), Outcome::Undecided)
             }
             _ if run.has_hung => violation("hang", or_late),
             ErrorKind::Assertion | ErrorKind::Timeout if self.may_have_waited_through_outage() => {
@@ -127,15 +207,13 @@ impl<'e> Evidence<'e> {
                 let outcome = if self.has_workers { Outcome::FailedOrLate } else { Outcome::Undecided };
                 doubt(format!("{failed}, while the fault was still in force"), outcome)
             }
-            _ if self.hits.iter().any(|hit| hit.repeated_write.is_some()) => {
-                violation("duplicate-write", or_late)
-            }
+            _ if has_duplicate => violation("duplicate-write", or_late),
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
                 violation("foreign-reply", or_late)
             }
-            ErrorKind::Assertion if self.may_have_spent_deadline() => doubt(
+            ErrorKind::Assertion if self.has_only_cost_time() => doubt(
                 format!(
-                    "{failed}, after it had waited for that reply, which may have used up its deadline (allow 15 s)"
+                    "{failed}, after it had waited for that reply, which may have outlasted a deadline or a lease (allow 15 s)"
                 ),
                 Outcome::Undecided,
             ),
@@ -156,24 +234,22 @@ impl<'e> Evidence<'e> {
         self.hits.iter().any(|hit| hit.lasted_ms.is_none() && hit.before_end_ms > PROMPT_MS)
     }
 
-    /// Whether the test may have been polling for a worker's result when its own reply was delayed. That reply is stale
-    /// when it arrives, so the test fails at once, however much time the workers are given. Further tests may keep the
-    /// run going, and the worker may be one of the command's threads.
-    fn may_have_spent_deadline(&self) -> bool {
-        let was_awaited = |hit: &&Hit| {
+    /// Whether the command has waited for its own delayed reply, and no other connection has raced with it. The test's own
+    /// clock then explains its failure, however much time the workers are given.
+    fn has_only_cost_time(&self) -> bool {
+        let was_awaited = |hit: &Hit| {
             hit.fault.action == Action::DelayReply && hit.fault.caller == COMMAND && !hit.has_given_up
         };
-        let has_just_arrived =
-            |hit: &Hit| hit.lasted_ms.is_some_and(|lasted| hit.before_end_ms < lasted + PROMPT_MS);
-        let mut awaited = self.hits.iter().filter(was_awaited);
-        awaited.any(|hit| may_be_poll(hit) || self.has_workers && has_just_arrived(hit))
+        self.hits.iter().any(|hit| was_awaited(hit) && hit.raced_write.is_none())
     }
 
     /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.
     fn may_have_waited_through_outage(&self) -> bool {
         let is_outage = |hit: &Hit| hit.fault.action == Action::Outage && hit.before_end_ms > PROMPT_MS;
-        let has_duplicate = self.hits.iter().any(|hit| hit.repeated_write.is_some());
-        self.has_workers && !self.has_patience && !has_duplicate && self.hits.iter().any(is_outage)
+        self.has_workers
+            && !self.has_patience
+            && self.duplicate().is_none()
+            && self.hits.iter().any(is_outage)
     }
 
     fn explains_timeout(&self) -> bool {
@@ -182,50 +258,6 @@ impl<'e> Evidence<'e> {
             |hit: &Hit| hit.lasted_ms.is_none_or(|lasted| hit.before_end_ms < lasted + PROMPT_MS);
         self.hits.iter().any(|hit| has_just_ended(hit) || holds_reply(hit) && hit.fault.caller == COMMAND)
     }
-
-    /// `None` if the command cannot be repeated.
-    fn after_healing(&self) -> Option<Judgement<'e>> {
-        if self.is_repeatable == Some(false) {
-            return None;
-        }
-        let in_phase = |phase| Vec::from_iter(self.runs.iter().filter(|run| run.phase == phase));
-        let healed = in_phase(Phase::Healed);
-        let run = healed.first().copied().unwrap_or(&self.runs[0]);
-        let judged = |validity, class, sentence| Some(Judgement { validity, class, sentence, run });
-        let unfinished = || judged(Validity::Unknown, UNFINISHED, "a run after healing did not end".into());
-        let failure = match healed[..] {
-            [] => return unfinished(),
-            [.., last] if last.failure.is_none() && last.requests == 0 => {
-                let sentence =
-                    "after healing, the command sent nothing; turn off the cache of its test runner";
-                return judged(Validity::Unknown, UNFINISHED, sentence.into());
-            }
-            [.., last] if last.failure.is_none() => {
-                return judged(Validity::Valid, "", "it passed after healing".into());
-            }
-            [_] => return unfinished(),
-            [first, ..] => failure(first)?,
-        };
-        let failed = format!("after healing, the command {failure}, and again when it was repeated");
-        match in_phase(Phase::NewWorkers).first() {
-            Some(last) if last.failure.is_none() => judged(
-                Validity::Invalid,
-                "stall",
-                format!("{failed}; it passed once the workers were restarted"),
-            ),
-            None if self.has_workers => unfinished(),
-            _ if self.is_repeatable == Some(true) && self.runs[0].failure.is_none() => judged(
-                Validity::Invalid,
-                if run.has_hung { "hangs-after-healing" } else { "fails-after-healing" },
-                failed,
-            ),
-            _ => judged(
-                Validity::Unknown,
-                "leftovers",
-                format!("{failed}; its first run may have left data behind"),
-            ),
-        }
-    }
 }
 
 /// Whether the caller has waited on a silent connection, for longer than it would need to notice.
@@ -233,7 +265,10 @@ fn has_no_timeout(hit: &Hit) -> bool {
     hit.fault.action == Action::Silence && !hit.has_given_up && hit.before_end_ms > PROMPT_MS
 }
 
-/// Whether the call may only have asked for a result.
-fn may_be_poll(hit: &Hit) -> bool {
-    !hit.is_at_commit || !adds_data(&hit.fault.call)
+/// A delay leaves its connection intact, unless the caller closes it. A worker's trouble may reach the test in any form.
+fn has_broken_connection(hit: &Hit) -> bool {
+    hit.fault.action != Action::DelayReply
+        || hit.has_given_up
+        || hit.lasted_ms.is_none()
+        || hit.fault.caller != COMMAND
 }

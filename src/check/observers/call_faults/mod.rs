@@ -2,11 +2,14 @@
 //!
 //! A connection error is no violation. `docs/reference/call-faults.md` has the rules as a table.
 
+mod healing;
 mod judgement;
 #[cfg(test)]
 mod tests;
 
-use crate::check::checks::audit::message_identity;
+use super::idle_workers::IdleWorkers;
+use super::runs::shortfall;
+use super::test_errors::Reason;
 use crate::check::signature::{self, Finding};
 use crate::plan::TrialSpec;
 use elenchus_core::application_call::ApplicationCall;
@@ -49,6 +52,11 @@ pub struct Swept {
     pub destinations: Vec<String>,
     /// How long the command's first run took.
     pub run_ms: u64,
+    /// How many tests that run has passed or failed.
+    pub tests_ran: u64,
+    /// Only in a recording: why the sweep cannot be valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<String>,
     /// Only in a recording.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recording: Option<Recording>,
@@ -98,6 +106,7 @@ pub(super) struct CallFaultVerdict {
     has_patience: bool,
     can_fail_over: bool,
     accepted: Vec<String>,
+    idle_workers: IdleWorkers,
 }
 
 impl CallFaultVerdict {
@@ -111,12 +120,13 @@ impl CallFaultVerdict {
             has_patience: application.patience.is_some(),
             can_fail_over: plan.can_fail_over(),
             accepted: plan.accept.clone(),
+            idle_workers: IdleWorkers::of(plan),
         })
     }
 
     fn of_recording(&self, runs: &[CommandRun], swept: &mut Swept) -> Verdict {
         let first = &runs[0];
-        if let Some(failure) = judgement::failure(first) {
+        if let Some(failure) = judgement::failure(first).or_else(|| shortfall(first, [])) {
             return unknown(format!("the command must first pass without faults, but it {failure}"));
         }
         if swept.calls.is_empty() {
@@ -126,11 +136,14 @@ impl CallFaultVerdict {
         let Some(second) = runs.get(1) else { return unknown("the command's second run did not end".into()) };
         swept.outcome = Outcome::Passed;
         swept.recording = Some(Recording {
-            is_repeatable: second.failure.is_none() && second.requests > 0,
+            is_repeatable: second.failure.is_none()
+                && second.requests > 0
+                && shortfall(second, runs).is_none(),
             can_fail_over: self.can_fail_over,
             is_parallel: false,
         });
-        let again = judgement::failure(second).map_or("passed".into(), |failure| failure.to_string());
+        swept.gap = self.idle_workers.gap(&swept.calls);
+        let again = judgement::failure(second).or_else(|| shortfall(second, runs)).unwrap_or("passed".into());
         let why = format!(
             "the command passed, and made {} distinct calls; run again, it {again}",
             swept.calls.len()
@@ -168,7 +181,7 @@ impl CallFaultVerdict {
         };
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
-        swept.repeated_write = hits.iter().find_map(|hit| hit.repeated_write.clone());
+        swept.repeated_write = evidence.duplicate().map(Into::into);
         self.verdict(&evidence.story(), judgements)
     }
 
@@ -179,10 +192,10 @@ impl CallFaultVerdict {
         let mut traces = Vec::new();
         let mut accepted = Vec::new();
         let mut unexplained = None;
-        for Judgement { validity, class, sentence, run } in &judgements {
+        for Judgement { validity, class, sentence, identity, run } in &judgements {
             // A bug in the recovery may look like one that a single fault shows, and must not hide behind it.
             let needs_recovery = *validity == Validity::Invalid && self.faults.len() > 1;
-            let identity = identity(run) + if needs_recovery { "\nin the recovery" } else { "" };
+            let identity = identity.clone() + if needs_recovery { "\nin the recovery" } else { "" };
             let signature = signature::new(COMMAND, class, &identity);
             match validity {
                 Validity::Valid => continue,
@@ -201,10 +214,10 @@ impl CallFaultVerdict {
                 }
             }
             let source = format!("logs/{COMMAND}/output.log, run {}", run.number);
-            traces.extend(run.error.iter().map(|error| Trace {
-                signature: signature.clone(),
-                source: source.clone(),
-                lines: error.trace.clone(),
+            traces.extend(Reason::of(run).map(|reason| Trace {
+                signature,
+                source,
+                lines: reason.error.trace,
             }));
         }
         let all = Vec::from_iter(judgements.iter().map(|judgement| judgement.sentence.clone()));
@@ -240,6 +253,7 @@ impl Checker for CallFaultVerdict {
         let mut swept = Swept {
             faults: self.faults.clone(),
             run_ms: runs.first().map_or(0, |run| run.took.as_millis() as u64),
+            tests_ran: runs.first().map_or(0, |run| run.tests.ran),
             ..Swept::default()
         };
         let verdict = match (CallFaultLog::of(history), error) {
@@ -256,18 +270,6 @@ impl Checker for CallFaultVerdict {
             _ => unknown("no run of the command has ended".into()),
         };
         Ok(verdict.with(SWEPT, swept).with_figure("runs", runs.len()))
-    }
-}
-
-/// What runs that fail of one cause share. A bare comparison says too little without the name of its test.
-fn identity(run: &CommandRun) -> String {
-    const TELLING_WORDS: usize = 4;
-    let message = message_identity(run.error.as_ref().map_or("", |error| &error.message));
-    match run.failed_tests.first() {
-        Some(test) if message.split(' ').count() < TELLING_WORDS => {
-            format!("{message}\n{}", message_identity(test))
-        }
-        _ => message,
     }
 }
 

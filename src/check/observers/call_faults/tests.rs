@@ -3,18 +3,22 @@ use Validity::{Invalid, Unknown, Valid};
 use elenchus_core::call_fault::Action;
 use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
 use elenchus_core::command_run::Phase::{self, Faults, Healed, NewWorkers};
-use elenchus_core::command_run::RunError;
+use elenchus_core::command_run::{Repetition, RunError, WorkerCall};
+use elenchus_core::origin::Origin;
+use elenchus_core::test_report::{Failure, TestError, TestPhase};
 
 /// A fault that was over at once, and 15 seconds before the command's end.
 fn hit(action: Action) -> Hit {
     Hit {
-        fault: CallFault { action, caller: "worker".into(), call: "BLPOP jobs".into(), reply: None, nth: 1 },
+        fault: CallFault::at(action, "worker", "BLPOP jobs"),
+        origin: Origin::default(),
+        detail: String::new(),
         before_end_ms: 15_000,
         lasted_ms: Some(0),
         has_given_up: false,
         overtaken_by: None,
-        is_at_commit: false,
         repeated_write: None,
+        raced_write: None,
     }
 }
 
@@ -40,6 +44,7 @@ fn checker(hit: &Hit) -> CallFaultVerdict {
         has_patience: false,
         can_fail_over: false,
         accepted: Vec::new(),
+        idle_workers: IdleWorkers::default(),
     }
 }
 
@@ -78,7 +83,7 @@ fn the_kind_of_error_decides() {
 fn a_write_that_ran_twice_counts_only_if_the_test_then_fails() {
     let twice = Hit { repeated_write: Some("INSERT".into()), ..hit(Action::LoseReply) };
     expect(&twice, &recovers(Other), Invalid, Some("duplicate-write"));
-    expect(&twice, &recovers(Connection), Valid, None);
+    expect(&twice, &recovers(Connection), Unknown, None);
     expect(&twice, &[run(Faults, None), run(Healed, None)], Valid, None);
 }
 
@@ -128,27 +133,92 @@ fn a_bare_summary_of_the_tests_cannot_be_accepted() {
 }
 
 #[test]
-fn a_delayed_poll_that_uses_up_the_deadline_accuses_nobody() {
-    let mut polled = Hit { before_end_ms: 11_100, lasted_ms: Some(11_000), ..hit(Action::DelayReply) };
-    expect(&polled, &recovers(Assertion), Invalid, Some("assertion"));
-    polled.fault.caller = COMMAND.into();
-    expect(&polled, &recovers(Assertion), Unknown, None);
-
-    let before_further_tests = Hit { before_end_ms: 15_000, ..polled.clone() };
-    expect(&before_further_tests, &recovers(Assertion), Unknown, None);
-    let mut submitted = Hit { is_at_commit: true, ..before_further_tests };
-    for poll in ["POST /status/#", "EVAL fd758d result:#", "RPOP results"] {
-        submitted.fault.call = poll.into();
-        expect(&submitted, &recovers(Assertion), Unknown, None);
-    }
-    submitted.fault.call = "COMMIT after INSERT INTO jobs VALUES (?)".into();
-    expect(&submitted, &recovers(Assertion), Invalid, Some("assertion"));
-    let gave_up = Hit { has_given_up: true, ..polled.clone() };
+fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
+    let mut delayed = Hit { lasted_ms: Some(11_000), ..hit(Action::DelayReply) };
+    expect(&delayed, &recovers(Assertion), Invalid, Some("assertion"));
+    delayed.fault.caller = COMMAND.into();
+    expect(&delayed, &recovers(Assertion), Unknown, None);
+    expect(&delayed, &recovers(Connection), Unknown, None);
+    let raced = Hit { raced_write: Some("INSERT".into()), ..delayed.clone() };
+    expect(&raced, &recovers(Assertion), Invalid, Some("assertion"));
+    let gave_up = Hit { has_given_up: true, ..delayed };
     expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
-    let without_workers = CallFaultVerdict { has_workers: false, ..checker(&polled) };
-    assert_eq!(verdict(&without_workers, &polled, &recovers(Assertion)).validity, Unknown);
-    let submitted = Hit { before_end_ms: polled.before_end_ms, ..submitted };
-    assert_eq!(verdict(&without_workers, &submitted, &recovers(Assertion)).validity, Invalid);
+    expect(&gave_up, &recovers(Connection), Valid, None);
+}
+
+#[test]
+fn a_write_that_also_runs_twice_without_faults_is_no_duplicate() {
+    let twice = Hit { repeated_write: Some("INCR n".into()), ..hit(Action::LoseReply) };
+    let with_times = |times: [u64; 2]| {
+        let mut runs = recovers(Other);
+        for (run, times) in runs.iter_mut().zip(times) {
+            let has_lost_reply = run.phase == Faults;
+            run.repetitions =
+                vec![Repetition { caller: COMMAND.into(), call: "INCR n".into(), times, has_lost_reply }];
+        }
+        runs
+    };
+    expect(&twice, &with_times([2, 2]), Unknown, None);
+    expect(&twice, &with_times([3, 2]), Invalid, Some("duplicate-write"));
+}
+
+#[test]
+fn a_run_with_fewer_tests_has_not_passed() {
+    let with_tests = |ran: [u64; 2]| {
+        let mut runs = [run(Faults, None), run(Healed, None)];
+        runs.iter_mut().zip(ran).for_each(|(run, ran)| (run.tests.ran, run.tests.skipped) = (ran, 5 - ran));
+        runs
+    };
+    let lost = hit(Action::LoseReply);
+    expect(&lost, &with_tests([3, 3]), Valid, None);
+    for ran in [[2, 3], [3, 2], [0, 0]] {
+        expect(&lost, &with_tests(ran), Unknown, None);
+    }
+}
+
+#[test]
+fn a_fault_in_a_fixture_accuses_nobody() {
+    let origin = Origin { phase: Some(TestPhase::Setup), ..Origin::default() };
+    expect(&Hit { origin, ..hit(Action::LoseReply) }, &recovers(Assertion), Unknown, None);
+}
+
+#[test]
+fn a_finding_is_known_by_its_test_and_line_or_else_by_its_call() {
+    let signature = |call: &str, test: &str, statement: Option<&str>, message: &str| {
+        let hit = Hit { fault: CallFault::at(Action::Reset, COMMAND, call), ..hit(Action::Reset) };
+        let error = TestError {
+            types: vec!["AssertionError".into()],
+            message: message.into(),
+            ..TestError::default()
+        };
+        let mut runs = recovers(Assertion);
+        runs[0].tests.failures = vec![Failure {
+            test: Some(test.into()),
+            statement: statement.map(Into::into),
+            chain: vec![error],
+            ..Failure::default()
+        }];
+        signature::of(&verdict(&checker(&hit), &hit, &runs))
+    };
+    let known = signature("INCR", "pays", Some("a"), "twice");
+    assert_eq!(signature("DECR", "pays", Some("a"), "random words"), known);
+    assert_ne!(signature("INCR", "earns", Some("a"), "twice"), known);
+    assert_ne!(signature("INCR", "pays", Some("b"), "twice"), known);
+    assert_eq!(signature("INCR", "pays", None, "twice"), signature("INCR", "pays", None, "random words"));
+    assert_ne!(signature("INCR", "pays", None, "twice"), signature("DECR", "pays", None, "twice"));
+}
+
+#[test]
+fn a_stall_names_the_call_that_has_ceased() {
+    let calls = |names: &[&str]| {
+        names.iter().map(|call| WorkerCall { worker: "mail".into(), call: (*call).into() }).collect()
+    };
+    let healed = CommandRun { worker_calls: calls(&["SET beat"]), ..run(Healed, Some(Assertion)) };
+    let renewed = CommandRun { worker_calls: calls(&["SET beat", "BLPOP mail"]), ..run(NewWorkers, None) };
+    let restart = hit(Action::Restart);
+    let why =
+        verdict(&checker(&restart), &restart, &[run(Faults, None), healed.clone(), healed, renewed]).why;
+    assert!(why.contains("the worker `mail` no longer got anything from `BLPOP mail`"), "{why}");
 }
 
 #[test]
@@ -195,7 +265,7 @@ fn an_accepted_error_passes_at_any_call_and_hides_no_other() {
 fn a_skipped_run_cannot_be_accepted() {
     let lost = hit(Action::LoseReply);
     let runs = [run(Faults, None)];
-    let signature = signature::new(COMMAND, UNFINISHED, &identity(&runs[0]));
+    let signature = signature::new(COMMAND, UNFINISHED, "\nworker\nBLPOP jobs");
     let accepting = CallFaultVerdict { accepted: vec![signature], ..checker(&lost) };
     assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
 }

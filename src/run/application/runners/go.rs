@@ -8,6 +8,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+/// Go would take the result of a repeated test from its cache, without running it.
+pub(super) const NO_CACHE: &str = "-count=1";
+
 /// Each file of the plugin, and the package that it joins.
 const ADDITIONS: [(&str, &str); 4] = [
     ("events.go", "internal/nettrace"),
@@ -69,7 +72,7 @@ const PATCHED_FILES: [(&str, &[Patch]); 4] = [
     ("net/writev_unix.go", WRITEV),
 ];
 
-/// Returns what to append to `GOFLAGS`, or `None` if the project has no Go or the plugin cannot work.
+/// Returns what to add to `GOFLAGS`, or `None` if the project has no Go or the plugin cannot work.
 ///
 /// `plugins` is a private directory, with the plugin's files in `go`. Go's build cache goes by the contents
 /// of those files, so the directory may differ between trials.
@@ -93,9 +96,8 @@ pub(super) fn flags(plugins: &Path, working_directory: &Path) -> Option<String> 
     if std::env::var_os("GOFLAGS").is_none_or(|flags| flags.is_empty()) && !toolchain.flags.is_empty() {
         flags.push(toolchain.flags.clone());
     }
-    // A cached result would run no test.
     if !toolchain.flags.contains("-count") {
-        flags.push("-count=1".to_owned());
+        flags.push(NO_CACHE.to_owned());
     }
     flags.push(quoted(overlay_flag)?);
     Some(flags.join(" "))

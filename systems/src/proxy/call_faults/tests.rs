@@ -1,5 +1,5 @@
 use super::*;
-use crate::proxy::{CallLog, Caller, ConnectionProxy, Entrance};
+use crate::proxy::{CallLog, Caller, ConnectionProxy, Entrance, TestEvents};
 use elenchus_core::random::Seed;
 use std::net::SocketAddrV4;
 use std::time::Duration;
@@ -22,16 +22,18 @@ struct Setup {
 impl Setup {
     async fn new(faults: &[(Action, &str, u64)]) -> Setup {
         let fault = |&(action, call, nth): &(Action, &str, u64)| CallFault {
-            action,
-            caller: "w".into(),
-            call: call.into(),
-            reply: None,
             nth,
+            ..CallFault::at(action, "w", call)
         };
         let (faults, _) = CallFaults::new(faults.iter().map(fault).collect());
         let node = NodeId::new("n1");
-        let caller =
-            Caller { name: "w".into(), node: node.clone(), log: CallLog::default(), faults: faults.clone() };
+        let caller = Caller {
+            name: "w".into(),
+            node: node.clone(),
+            log: CallLog::default(),
+            faults: faults.clone(),
+            events: TestEvents::default(),
+        };
         let proxy = ConnectionProxy::start(Seed(1)).unwrap();
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let entrance = Entrance { caller: Some(caller), ..Entrance::LOOPBACK };
@@ -108,6 +110,7 @@ async fn a_write_in_a_transaction_that_never_commits_is_not_repeated() {
             pass(&mut client, &mut server, b"\0\0\0\x09\0\x03\0\0\0").await;
             pass(&mut server, &mut client, b"Z\0\0\0\x05I").await;
             pass(&mut client, &mut server, b"Q\0\0\0\x0dINSERT x\0").await;
+            server.write_all(b"C\0\0\0\x0fINSERT 0 1\0").await.unwrap();
             server.write_all(&[b'Z', 0, 0, 0, 5, status]).await.unwrap();
             drop(server);
             rest(&mut client).await;

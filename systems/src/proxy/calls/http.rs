@@ -1,12 +1,14 @@
 //! HTTP/1.1. Section 6 of RFC 9112 says where a body ends.
 
+use super::digest::Digest;
 use super::pending::Pending;
-use super::pieces::{KEPT_MAX, Want};
-use super::{Decoded, Decoder, Shape, Side, Undecodable, names};
+use super::pieces::{KEPT_MAX, Piece, Want};
+use super::{Decoded, Decoder, Effect, Found, Shape, Side, Undecodable, Write, names};
 use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
 
 const METHODS: [&str; 7] = ["GET ", "HEAD ", "POST ", "PUT ", "PATCH ", "DELETE ", "OPTIONS "];
 const HEADERS_MAX: usize = 128;
+const LINE_END: usize = 2;
 
 pub(super) fn is_request(prefix: &[u8]) -> bool {
     METHODS.iter().any(|method| prefix.starts_with(method.as_bytes()))
@@ -31,7 +33,6 @@ impl Default for Part {
 impl Part {
     /// Returns the head that this piece completes.
     fn take(&mut self, piece: &[u8]) -> Result<Option<Vec<u8>>, Undecodable> {
-        const LINE_END: usize = 2;
         let is_blank = piece.trim_ascii().is_empty();
         match self {
             Part::Head(lines) if lines.len() > KEPT_MAX => return Err(Undecodable),
@@ -56,12 +57,42 @@ impl Part {
 
     /// The body that these headers announce, if they do.
     fn body(headers: &[Header<'_>]) -> Option<Part> {
-        let value =
-            |name: &str| Some(headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value);
-        if value("transfer-encoding").is_some() {
+        if header(headers, "transfer-encoding").is_some() {
             return Some(Part::ChunkSize);
         }
-        str::from_utf8(value("content-length")?).ok()?.trim().parse().ok().map(Part::Body)
+        str::from_utf8(header(headers, "content-length")?).ok()?.trim().parse().ok().map(Part::Body)
+    }
+}
+
+fn header<'h>(headers: &[Header<'h>], name: &str) -> Option<&'h [u8]> {
+    Some(headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value)
+}
+
+enum Awaited {
+    Read,
+    /// The reply to `HEAD` only describes a body.
+    Head,
+    Write {
+        digest: Digest,
+        is_idempotent: bool,
+    },
+}
+
+impl Awaited {
+    fn of(method: &str, target: &str, headers: &[Header<'_>]) -> Awaited {
+        let key = header(headers, "idempotency-key");
+        let is_idempotent = match method {
+            "HEAD" => return Awaited::Head,
+            "PUT" | "DELETE" => true,
+            "POST" | "PATCH" => key.is_some(),
+            _ => return Awaited::Read,
+        };
+        // Other headers, such as dates and signatures, differ between two attempts.
+        let mut digest = Digest::default();
+        digest.field(method.as_bytes());
+        digest.field(target.as_bytes());
+        digest.field(key.unwrap_or_default());
+        Awaited::Write { digest, is_idempotent }
     }
 }
 
@@ -69,8 +100,7 @@ impl Part {
 pub(super) struct Http {
     from_client: Part,
     from_server: Part,
-    /// Whether each request was `HEAD`, whose reply only describes a body.
-    pending: Pending<bool>,
+    pending: Pending<Awaited>,
 }
 
 impl Http {
@@ -83,11 +113,23 @@ impl Http {
         // A whole URL may contain a password, and a query has values.
         let path = target.split_once("://").filter(|_| !target.starts_with('/'));
         let path = path.map_or(target, |(_, rest)| rest.find('/').map_or("/", |at| &rest[at..]));
+        let awaited = Awaited::of(method, path, request.headers);
         let path = path.split(['?', '#']).next().unwrap_or_default();
-        self.pending.request(
-            names::shortened(&format!("{method} {}", names::word(path.as_bytes()))),
-            method == "HEAD",
-        )
+        let name = names::shortened(&format!("{method} {}", names::word(path.as_bytes())));
+        Ok(vec![self.pending.request(name, awaited)?])
+    }
+
+    /// Adds a piece of a request's body to its digest.
+    fn digest_body(&mut self, piece: Piece<'_>) {
+        let length = match self.from_client {
+            Part::Body(length) => length,
+            Part::Chunk(length) => length - LINE_END,
+            Part::Head(_) | Part::ChunkSize | Part::Trailers => return,
+        };
+        if let Some(Awaited::Write { digest, .. }) = self.pending.last_mut() {
+            digest.extend(&piece.kept[..length.min(piece.kept.len())]);
+            digest.overflow(piece.overflow);
+        }
     }
 
     fn reply(&mut self, head: &[u8]) -> Decoded {
@@ -98,9 +140,9 @@ impl Http {
         let body = match code {
             // The connection changes to another protocol.
             101 => return Err(Undecodable),
-            100..=199 => return Ok(None),
+            100..=199 => return Ok(Vec::new()),
             204 | 304 => Part::Body(0),
-            _ if self.pending.first() == Some(&true) => Part::Body(0),
+            _ if matches!(self.pending.first(), Some(Awaited::Head)) => Part::Body(0),
             // Otherwise it ends with the connection.
             _ => Part::body(response.headers).unwrap_or(Part::Body(usize::MAX)),
         };
@@ -110,7 +152,19 @@ impl Http {
             _ => Shape::Value,
         };
         self.from_server = body;
-        Ok(self.pending.reply(shape))
+        Ok(Vec::from_iter(self.answer(code, shape)))
+    }
+
+    fn answer(&mut self, code: u16, shape: Shape) -> Option<Found> {
+        let (mut found, awaited) = self.pending.reply(shape)?;
+        // A form that was accepted redirects to its result.
+        if let Awaited::Write { digest, is_idempotent } = awaited
+            && matches!(code, 200..=299 | 302 | 303)
+        {
+            let write = Write { call: found.name.clone(), digest: digest.finish(), is_idempotent };
+            found.effect = Effect::Committed(vec![write]);
+        }
+        Some(found)
     }
 }
 
@@ -121,15 +175,21 @@ impl Decoder for Http {
 
     fn want(&self, side: Side) -> Want {
         match if side == Side::Client { &self.from_client } else { &self.from_server } {
+            Part::Body(length) | Part::Chunk(length) if side == Side::Client => Want::Bytes(*length),
             Part::Body(length) | Part::Chunk(length) => Want::Skim(*length),
-            Part::Head(_) | Part::ChunkSize | Part::Trailers => Want::Line,
+            Part::Head(_) | Part::ChunkSize | Part::Trailers => Want::Until(b'\n'),
         }
     }
 
-    fn take(&mut self, side: Side, piece: &[u8]) -> Decoded {
+    fn take(&mut self, side: Side, piece: Piece<'_>) -> Decoded {
         match side {
-            Side::Client => self.from_client.take(piece)?.map_or(Ok(None), |head| self.request(&head)),
-            Side::Server => self.from_server.take(piece)?.map_or(Ok(None), |head| self.reply(&head)),
+            Side::Client => {
+                self.digest_body(piece);
+                self.from_client.take(piece.kept)?.map_or(Ok(Vec::new()), |head| self.request(&head))
+            }
+            Side::Server => {
+                self.from_server.take(piece.kept)?.map_or(Ok(Vec::new()), |head| self.reply(&head))
+            }
         }
     }
 }

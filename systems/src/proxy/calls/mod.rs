@@ -1,15 +1,21 @@
-//! Splits the traffic of a connection into calls, and gives each a name that is the same in every run.
+//! Splits the traffic of a connection into calls, and gives each a name that is the same in every run, and reads
+//! from each reply which writes have taken effect.
 //!
 //! It only watches. Whatever it cannot understand becomes exchanges of bytes, and its memory is bounded.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `pieces` | cuts a stream into the lines and blocks that a decoder asks for |
-//! | `names` | removes values from names |
+//! | `names` | removes values from names, and matches the names in campaigns |
 //! | `pending` | matches replies with their requests |
+//! | `effects` | writes, and the transactions in which they wait |
+//! | `digest` | the hash that identifies a write |
+//! | `sql` | what the text of a statement says that its reply does not |
 //! | `amqp`, `http`, `mysql`, `postgres`, `redis` | one protocol each |
 
 mod amqp;
+mod digest;
+mod effects;
 mod http;
 mod mysql;
 mod names;
@@ -17,12 +23,16 @@ mod pending;
 mod pieces;
 mod postgres;
 mod redis;
+mod sql;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use effects::{Effect, Write};
+pub use names::is_named;
+
 use elenchus_core::application_call::UNKNOWN_PROTOCOL;
 use elenchus_host::redirect::protocol::{opens_mysql, opens_postgres, opens_redis};
-use pieces::{Pieces, Want};
+use pieces::{Piece, Pieces, Want};
 
 /// So many bytes tell the protocols apart.
 const PREFIX_BYTES: usize = 8;
@@ -68,6 +78,10 @@ pub(crate) struct Message {
     pub protocol: &'static str,
     pub kind: Kind,
     pub name: String,
+    /// What a script does, such as `HSET, LPUSH`, if its text has been seen. It is not part of the name.
+    pub detail: String,
+    /// Only in a reply.
+    pub effect: Effect,
 }
 
 /// Where a message has ended.
@@ -75,14 +89,29 @@ pub(crate) struct Message {
 pub(crate) struct Position {
     /// How many of the watched bytes follow it.
     pub unread: usize,
-    pub is_in_transaction: bool,
 }
 
 /// The rest of the connection cannot be decoded.
 struct Undecodable;
 
-/// The message that a piece has completed, if any.
-type Decoded = Result<Option<(Kind, String)>, Undecodable>;
+/// A message as its decoder reports it.
+struct Found {
+    kind: Kind,
+    name: String,
+    detail: String,
+    effect: Effect,
+    /// How many bytes the decoder has taken since its end, because its effect was not known before.
+    bytes_ago: usize,
+}
+
+impl Found {
+    fn new(kind: Kind, name: String) -> Found {
+        Found { kind, name, detail: String::new(), effect: Effect::None, bytes_ago: 0 }
+    }
+}
+
+/// The messages that a piece has completed.
+type Decoded = Result<Vec<Found>, Undecodable>;
 
 /// The state of one connection in one protocol.
 trait Decoder: Send {
@@ -91,13 +120,8 @@ trait Decoder: Send {
     /// The next piece that this side sends. It must not change until that is taken.
     fn want(&self, side: Side) -> Want;
 
-    /// Takes that piece, or its beginning if it is very long.
-    fn take(&mut self, side: Side, piece: &[u8]) -> Decoded;
-
-    /// Whether the server's last reply has left a transaction open.
-    fn is_in_transaction(&self) -> bool {
-        false
-    }
+    /// Takes that piece.
+    fn take(&mut self, side: Side, piece: Piece<'_>) -> Decoded;
 }
 
 /// Watches both directions of one connection.
@@ -131,7 +155,9 @@ impl State {
 }
 
 impl Conversation {
-    /// Reports each message whose name these bytes complete.
+    /// Reports each message whose name and effect these bytes complete.
+    ///
+    /// The replies of a PostgreSQL pipeline are reported together, once it is known whether it has committed.
     pub fn watch(&mut self, side: Side, bytes: &[u8], report: &mut dyn FnMut(Message, Position)) {
         match &mut self.state {
             State::New(prefix, first) if first.is_none_or(|first| first == side) => {
@@ -146,7 +172,7 @@ impl Conversation {
                     };
                     self.state = recognise(side, &prefix).map_or(State::OPAQUE, decoding);
                     self.watch(side, &prefix, &mut |message, position| {
-                        report(message, Position { unread: position.unread + rest.len(), ..position });
+                        report(message, Position { unread: position.unread + rest.len() });
                     });
                     self.watch(side, rest, report);
                 }
@@ -154,8 +180,8 @@ impl Conversation {
             State::New(prefix, first) => {
                 let (prefix, first) = (std::mem::take(prefix), first.unwrap_or(side));
                 self.state = State::OPAQUE;
-                self.watch(first, &prefix, &mut |message, position| {
-                    report(message, Position { unread: bytes.len(), ..position });
+                self.watch(first, &prefix, &mut |message, _| {
+                    report(message, Position { unread: bytes.len() });
                 });
                 self.watch(side, bytes, report);
             }
@@ -169,33 +195,10 @@ impl Conversation {
             State::Opaque { exchanges, last } => {
                 *last = Some(side);
                 *exchanges += usize::from(side == Side::Client);
-                report(exchange(side, *exchanges), Position { unread: 0, is_in_transaction: false });
+                report(exchange(side, *exchanges), Position { unread: 0 });
             }
         }
     }
-}
-
-/// Whether a call with this name changes data in a way that may matter if it happens twice.
-pub(crate) fn is_write(protocol: &str, name: &str) -> bool {
-    let verbs = match protocol {
-        "postgres" | "mysql" => "INSERT UPDATE DELETE MERGE REPLACE CALL",
-        "redis" => {
-            "APPEND DECR DECRBY EVAL FCALL HINCRBY HINCRBYFLOAT INCR INCRBY INCRBYFLOAT LINSERT LMOVE LPOP LPUSH PUBLISH \
-             RPOP RPOPLPUSH RPUSH SETNX SPOP XADD ZINCRBY ZPOPMAX ZPOPMIN"
-        }
-        "http" => "POST PUT PATCH DELETE",
-        "amqp" => "basic.publish",
-        _ => return false,
-    };
-    // A transaction of Redis lists its commands.
-    let mut own = name.split("; ").filter_map(|call| call.split(' ').next());
-    own.any(|own| verbs.split(' ').any(|verb| verb.eq_ignore_ascii_case(own)))
-}
-
-/// Whether a call with this name adds data. Many other writes may only ask for a result, such as a script, a pop or a POST.
-pub fn adds_data(name: &str) -> bool {
-    const VERBS: [&str; 7] = ["INSERT", "LPUSH", "RPUSH", "XADD", "PUBLISH", "basic.publish", "PUT"];
-    name.split([' ', ';']).any(|word| VERBS.iter().any(|verb| verb.eq_ignore_ascii_case(word)))
 }
 
 fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
@@ -217,10 +220,11 @@ fn decode(
     mut bytes: &[u8],
     report: &mut dyn FnMut(Message, Position),
 ) -> Result<(), Undecodable> {
+    let watched = bytes.len();
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
-        if let Some((kind, name)) = decoder.take(side, piece)? {
-            let position = Position { unread: bytes.len(), is_in_transaction: decoder.is_in_transaction() };
-            report(Message { protocol: decoder.protocol(), kind, name }, position);
+        for Found { kind, name, detail, effect, bytes_ago } in decoder.take(side, piece)? {
+            let position = Position { unread: bytes.len().saturating_add(bytes_ago).min(watched) };
+            report(Message { protocol: decoder.protocol(), kind, name, detail, effect }, position);
         }
     }
     Ok(())
@@ -240,5 +244,5 @@ fn exchange(side: Side, number: usize) -> Message {
             (kind, name)
         }
     };
-    Message { protocol: UNKNOWN_PROTOCOL, kind, name }
+    Message { protocol: UNKNOWN_PROTOCOL, kind, name, detail: String::new(), effect: Effect::None }
 }

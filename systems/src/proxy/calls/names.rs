@@ -1,7 +1,12 @@
 //! Names without values: they must be the same in every run, and must not show anyone's data.
 
 mod letters;
+mod matching;
+mod variants;
 
+pub use matching::is_named;
+
+use super::sql::{Dialect, Token, tokens};
 use elenchus_secrets::Secrets;
 use sha1_smol::Sha1;
 
@@ -92,90 +97,29 @@ fn is_id(run: &[u8]) -> bool {
         || digits > 0 && run.len() >= 16
 }
 
-/// How a dialect of SQL writes texts and comments.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Dialect {
-    Postgres,
-    Mysql,
-}
-
-/// A statement without its comments, and with `?` for each literal and each list of them.
+/// A statement without its comments, and with `?` for each literal, each list of them and each savepoint.
 pub(super) fn statement(sql: &[u8], dialect: Dialect) -> String {
     let mut name = String::new();
     let sql = without_secrets(&elenchus_secrets::known(), sql);
-    let mut rest = &sql[..];
-    while !rest.is_empty() {
-        let (token, length) = token(rest, dialect);
+    for (token, text) in tokens(&sql, dialect) {
         match token {
             Token::Space if name.is_empty() || name.ends_with(' ') => {}
             Token::Space => name.push(' '),
-            Token::Literal => {
-                let listed = name.trim_end().strip_suffix("?,").map(str::len);
-                name.truncate(listed.unwrap_or(name.len()));
-                name.push('?');
-            }
-            Token::Word => name += &identifier(&rest[..length]),
+            Token::Literal => push_literal(&mut name),
+            Token::Word => name += &identifier(text),
         }
-        rest = &rest[length.min(rest.len())..];
     }
     match name.trim_end() {
         "" | ";" => "an empty statement".into(),
-        name => shortened(name),
+        name => shortened(&variants::merged(name)),
     }
 }
 
-enum Token {
-    Space,
-    Literal,
-    Word,
-}
-
-/// The first token and its length. One that is not closed takes all the rest.
-fn token(sql: &[u8], dialect: Dialect) -> (Token, usize) {
-    let is_mysql = dialect == Dialect::Mysql;
-    let past = |from: usize, end: &[u8]| {
-        let found = sql[from..].windows(end.len()).position(|window| window == end);
-        found.map_or(sql.len(), |at| from + at + end.len())
-    };
-    let word_at = |from: usize| {
-        from + sql[from..].iter().take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_').count()
-    };
-    match sql {
-        [b'-', b'-', ..] => (Token::Space, past(2, b"\n")),
-        [b'#', ..] if is_mysql => (Token::Space, past(1, b"\n")),
-        [b'/', b'*', ..] => (Token::Space, past(2, b"*/")),
-        [b'\'', ..] => (Token::Literal, quoted_length(sql, is_mysql)),
-        [b'"', ..] if is_mysql => (Token::Literal, quoted_length(sql, true)),
-        // An apostrophe in a quoted name begins no text.
-        [b'"' | b'`', ..] => (Token::Word, quoted_length(sql, false)),
-        [b'E' | b'e', b'\'', ..] => (Token::Literal, 1 + quoted_length(&sql[1..], true)),
-        [b'$', b'0'..=b'9', ..] => (Token::Literal, word_at(1)),
-        [b'$', ..] if !is_mysql && sql.get(word_at(1)) == Some(&b'$') => {
-            let tag = &sql[..=word_at(1)];
-            (Token::Literal, past(tag.len(), tag))
-        }
-        [b'?', ..] => (Token::Literal, 1),
-        [b'0'..=b'9', ..] if sql.get(word_at(0)) == Some(&b'.') => (Token::Literal, word_at(word_at(0) + 1)),
-        [b'0'..=b'9', ..] => (Token::Literal, word_at(0)),
-        [byte, ..] if byte.is_ascii_graphic() => (Token::Word, word_at(0).max(1)),
-        _ => (Token::Space, 1),
-    }
-}
-
-/// The length of a text in quotes, in which a quote may be doubled.
-fn quoted_length(sql: &[u8], has_escapes: bool) -> usize {
-    let quote = sql[0];
-    let mut at = 1;
-    while let Some(&byte) = sql.get(at) {
-        if byte == b'\\' && has_escapes || byte == quote && sql.get(at + 1) == Some(&quote) {
-            at += 2;
-        } else if byte == quote {
-            return at + 1;
-        } else {
-            at += 1;
-        }
-    }
-    sql.len()
+/// A list of literals is one `?`, whatever its length.
+fn push_literal(name: &mut String) {
+    let listed = name.trim_end().strip_suffix("?,").map(str::len);
+    name.truncate(listed.unwrap_or(name.len()));
+    name.push('?');
 }
 
 pub(super) fn shortened(name: &str) -> String {

@@ -1,11 +1,11 @@
 //! The requests of a connection that have no reply yet, and its prepared statements.
 
-use super::{Decoded, Kind, Shape, Undecodable};
+use super::{Found, Kind, Shape, Undecodable};
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 
 /// A longer pipeline is not decoded.
-const PENDING_MAX: usize = 16 << 10;
+pub(super) const PENDING_MAX: usize = 128 << 10;
 const PREPARED_MAX: usize = 1 << 10;
 
 /// Each request has a name, and what else its protocol needs to find the end of its reply.
@@ -22,13 +22,13 @@ impl<T> Default for Pending<T> {
 }
 
 impl<T> Pending<T> {
-    pub fn request(&mut self, name: String, detail: T) -> Decoded {
-        self.expect(name.clone(), detail)?;
-        Ok(Some((Kind::Request, name)))
+    pub fn request(&mut self, name: String, awaited: T) -> Result<Found, Undecodable> {
+        self.expect(name.clone(), awaited)?;
+        Ok(Found::new(Kind::Request, name))
     }
 
     /// The same for a statement of SQL. Transactions are told apart by what precedes their `COMMIT`.
-    pub fn statement(&mut self, name: String, detail: T) -> Decoded {
+    pub fn statement(&mut self, name: String, awaited: T) -> Result<Found, Undecodable> {
         let previous = match (self.requests.back(), &self.last) {
             _ if !name.trim_end_matches(';').eq_ignore_ascii_case("commit") => None,
             (Some((previous, _)), _) => Some(previous.clone()),
@@ -36,44 +36,52 @@ impl<T> Pending<T> {
         };
         // A name must not grow with each further `COMMIT`.
         let previous = previous.filter(|previous| !previous.starts_with("COMMIT"));
-        self.request(previous.map_or(name, |previous| format!("COMMIT after {previous}")), detail)
+        self.request(previous.map_or(name, |previous| format!("COMMIT after {previous}")), awaited)
     }
 
     /// Awaits a reply without reporting a request.
-    pub fn expect(&mut self, name: String, detail: T) -> Result<(), Undecodable> {
-        self.requests.push_back((name, detail));
+    pub fn expect(&mut self, name: String, awaited: T) -> Result<(), Undecodable> {
+        self.requests.push_back((name, awaited));
         if self.requests.len() > PENDING_MAX { Err(Undecodable) } else { Ok(()) }
     }
 
     pub fn first(&self) -> Option<&T> {
-        self.requests.front().map(|(_, detail)| detail)
+        self.requests.front().map(|(_, awaited)| awaited)
     }
 
-    pub fn reply(&mut self, shape: Shape) -> Option<(Kind, String)> {
-        let (name, _) = self.requests.pop_front()?;
+    pub fn last_mut(&mut self) -> Option<&mut T> {
+        self.requests.back_mut().map(|(_, awaited)| awaited)
+    }
+
+    pub fn reply(&mut self, shape: Shape) -> Option<(Found, T)> {
+        let (name, awaited) = self.requests.pop_front()?;
         self.last = Some((name.clone(), shape));
-        Some((Kind::Reply(shape), name))
+        Some((Found::new(Kind::Reply(shape), name), awaited))
     }
 }
 
-/// The names of prepared statements, by their ids.
-pub(super) struct Prepared<Id>(HashMap<Id, String>);
+/// Prepared statements, by their ids.
+pub(super) struct Prepared<Id, T>(HashMap<Id, T>);
 
-impl<Id> Default for Prepared<Id> {
+impl<Id, T> Default for Prepared<Id, T> {
     fn default() -> Self {
         Prepared(HashMap::new())
     }
 }
 
-impl<Id: Eq + Hash> Prepared<Id> {
-    pub fn add(&mut self, id: Id, name: String) {
+impl<Id: Eq + Hash, T> Prepared<Id, T> {
+    pub fn add(&mut self, id: Id, statement: T) {
         if self.0.len() >= PREPARED_MAX {
             self.0.clear();
         }
-        self.0.insert(id, name);
+        self.0.insert(id, statement);
     }
 
-    pub fn name(&self, id: &Id) -> String {
-        self.0.get(id).map_or("a prepared statement", String::as_str).to_owned()
+    pub fn remove(&mut self, id: &Id) {
+        self.0.remove(id);
+    }
+
+    pub fn get(&self, id: &Id) -> Option<&T> {
+        self.0.get(id)
     }
 }

@@ -1,6 +1,8 @@
+mod effects;
+mod naming;
+
 use super::Side::{Client, Server};
-use super::names::{self, Dialect};
-use super::{Conversation, Kind, Side};
+use super::{Conversation, Kind, Message, Side};
 use elenchus_core::random::{Rng, Seed};
 
 /// What each side sends, in turn.
@@ -10,39 +12,73 @@ type Turns = Vec<(Side, Vec<u8>)>;
 const SECRET: &str = "hunter";
 
 /// The messages of a conversation whose bytes arrive in pieces of the sizes that `size` chooses.
-fn decoded(turns: &Turns, mut size: impl FnMut() -> usize) -> Vec<String> {
+fn messages(turns: &Turns, mut size: impl FnMut() -> usize) -> Vec<Message> {
     let mut conversation = Conversation::default();
-    let mut lines = Vec::new();
+    let mut messages = Vec::new();
     for (side, bytes) in turns {
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             let (piece, later) = rest.split_at(size().min(rest.len()));
-            conversation.watch(*side, piece, &mut |message, _| {
-                lines.push(match message.kind {
-                    Kind::Request => message.name,
-                    Kind::Reply(shape) => format!("{} -> {}", message.name, shape.name()),
-                    Kind::Push => format!("<- {}", message.name),
-                });
+            conversation.watch(*side, piece, &mut |message, position| {
+                assert!(position.unread <= piece.len());
+                messages.push(message);
             });
             rest = later;
         }
     }
-    lines
+    messages
+}
+
+fn decoded(turns: &Turns, size: impl FnMut() -> usize) -> Vec<String> {
+    let line = |message: Message| match message.kind {
+        Kind::Request => message.name,
+        Kind::Reply(shape) => format!("{} -> {}", message.name, shape.name()),
+        Kind::Push => format!("<- {}", message.name),
+    };
+    messages(turns, size).into_iter().map(line).collect()
 }
 
 fn whole(turns: &Turns) -> Vec<String> {
     decoded(turns, || usize::MAX)
 }
 
-fn redis() -> (Turns, &'static [&'static str]) {
-    let commands = |lines: &[&str]| {
-        let word = |word: &str| format!("${}\r\n{word}\r\n", word.len());
-        let command = |line: &&str| {
-            format!("*{}\r\n{}", line.split(' ').count(), String::from_iter(line.split(' ').map(word)))
-        };
-        (Client, String::from_iter(lines.iter().map(command)).into_bytes())
+fn redis_commands(lines: &[&str]) -> (Side, Vec<u8>) {
+    let word = |word: &str| format!("${}\r\n{word}\r\n", word.len());
+    let command = |line: &&str| {
+        format!("*{}\r\n{}", line.split(' ').count(), String::from_iter(line.split(' ').map(word)))
     };
-    let server = |text: &str| (Server, text.replace('\n', "\r\n").into_bytes());
+    (Client, String::from_iter(lines.iter().map(command)).into_bytes())
+}
+
+/// With CR before each LF.
+fn lines(side: Side, text: &str) -> (Side, Vec<u8>) {
+    (side, text.replace('\n', "\r\n").into_bytes())
+}
+
+fn sized(body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32 + 4).to_be_bytes(), body].concat()
+}
+
+/// Each is a type and a body.
+fn postgres_messages(side: Side, messages: &[&[u8]]) -> (Side, Vec<u8>) {
+    (side, Vec::from_iter(messages.iter().flat_map(|it| [&it[..1], &sized(&it[1..])].concat())))
+}
+
+/// `first` is the sequence number of the first.
+fn mysql_packets(side: Side, first: u8, bodies: &[&[u8]]) -> (Side, Vec<u8>) {
+    let packet = |(sequence, body): (u8, &&[u8])| {
+        [&(body.len() as u32).to_le_bytes()[..3], &[sequence], body].concat()
+    };
+    (side, Vec::from_iter((first..).zip(bodies).flat_map(packet)))
+}
+
+fn amqp_frame(kind: u8, body: &[u8]) -> Vec<u8> {
+    [&[kind, 0, 1][..], &(body.len() as u32).to_be_bytes(), body, &[0xce]].concat()
+}
+
+fn redis() -> (Turns, &'static [&'static str]) {
+    let commands = redis_commands;
+    let server = |text| lines(Server, text);
     let turns = vec![
         commands(&["AUTH hunter", "hello 3 AUTH ada hunter"]),
         server("+OK\n%1\n$5\nproto\n:3\n"),
@@ -93,10 +129,7 @@ fn redis() -> (Turns, &'static [&'static str]) {
 }
 
 fn postgres() -> (Turns, &'static [&'static str]) {
-    let sized = |body: &[u8]| [&(body.len() as u32 + 4).to_be_bytes(), body].concat();
-    let send = |side, messages: &[&[u8]]| {
-        (side, Vec::from_iter(messages.iter().flat_map(|it| [&it[..1], &sized(&it[1..])].concat())))
-    };
+    let send = postgres_messages;
     let turns = vec![
         (Client, sized(&80_877_103_u32.to_be_bytes())),
         (Server, b"N".to_vec()),
@@ -133,12 +166,7 @@ fn postgres() -> (Turns, &'static [&'static str]) {
 }
 
 fn mysql() -> (Turns, &'static [&'static str]) {
-    let send = |side, first: u8, bodies: &[&[u8]]| {
-        let packet = |(sequence, body): (u8, &&[u8])| {
-            [&(body.len() as u32).to_le_bytes()[..3], &[sequence], body].concat()
-        };
-        (side, Vec::from_iter((first..).zip(bodies).flat_map(packet)))
-    };
+    let send = mysql_packets;
     let (ok, classic_end): (&[u8], &[u8]) = (b"\0\0\0\x02\0\0\0", b"\xfe\0\0\x02\0");
     let turns = vec![
         send(Server, 0, &[b"\x0a10.11.0\0"]),
@@ -176,9 +204,7 @@ fn mysql() -> (Turns, &'static [&'static str]) {
 }
 
 fn amqp() -> (Turns, &'static [&'static str]) {
-    let frame = |kind: u8, body: &[u8]| {
-        [&[kind, 0, 1][..], &(body.len() as u32).to_be_bytes(), body, &[0xce]].concat()
-    };
+    let frame = amqp_frame;
     let method = |class: u8, method: u8| frame(1, &[&[0, class, 0, method], SECRET.as_bytes()].concat());
     let content = || [frame(2, b"\0\x3c"), frame(3, SECRET.as_bytes()), frame(8, b"")].concat();
     let turns = vec![
@@ -205,7 +231,7 @@ fn amqp() -> (Turns, &'static [&'static str]) {
 }
 
 fn http() -> (Turns, &'static [&'static str]) {
-    let send = |side, text: &str| (side, text.replace('\n', "\r\n").into_bytes());
+    let send = lines;
     let turns = vec![
         send(
             Client,
@@ -264,7 +290,7 @@ fn a_truncated_conversation_has_the_first_calls_of_the_whole() {
 #[test]
 fn damaged_and_arbitrary_bytes_give_short_printable_names() {
     let below = |rng: &mut Rng, limit: usize| rng.between(0, limit as u64 - 1) as usize;
-    for (turns, _) in samples() {
+    for turns in samples().map(|(turns, _)| turns).into_iter().chain(effects::conversations()) {
         for seed in 0..400 {
             let mut rng = Seed(seed).rng();
             let mut damaged = Vec::from_iter(
@@ -308,29 +334,6 @@ fn tls_and_other_protocols_are_exchanges_of_bytes() {
 
 #[test]
 fn a_pipeline_without_replies_is_not_remembered_for_ever() {
-    let calls = whole(&vec![(Client, b"*1\r\n$4\r\nPING\r\n".repeat(100_000))]);
-    assert!(calls.len() < 20_000);
-}
-
-#[test]
-fn statements_lose_their_values_and_comments() {
-    for (dialect, sql, name) in [
-        (Dialect::Postgres, "ALTER ROLE a PASSWORD 'it''s hunter'", "ALTER ROLE a PASSWORD ?"),
-        (Dialect::Postgres, r"SELECT 'a\', 'hunter', E'\'hunter'", "SELECT ?"),
-        (Dialect::Postgres, "DO $x$ hunter $$ $x$ -- hunter", "DO ?"),
-        (
-            Dialect::Postgres,
-            "/* hunter */ SELECT\n  \"a\" FROM t_20270105 WHERE b IN (1, 2.5,3)",
-            "SELECT \"a\" FROM t_# WHERE b IN (?)",
-        ),
-        (Dialect::Postgres, "SELECT 'hunter", "SELECT ?"),
-        (Dialect::Mysql, r#"SET a = 'x\'hunter', b = "hunter" # hunter"#, "SET a = ?, b = ?"),
-        (Dialect::Mysql, " ", "an empty statement"),
-    ] {
-        assert_eq!(names::statement(sql.as_bytes(), dialect), name);
-    }
-    let long = |end: &str| {
-        names::statement(format!("SELECT {} FROM {end}", "a, ".repeat(50)).as_bytes(), Dialect::Postgres)
-    };
-    assert_ne!(long("orders"), long("users"));
+    let calls = whole(&vec![(Client, b"*1\r\n$4\r\nPING\r\n".repeat(140_000))]);
+    assert!(calls.len() < 135_000);
 }

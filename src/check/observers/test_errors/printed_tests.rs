@@ -1,5 +1,15 @@
-use super::of;
+//! Errors that are known only from a command's output.
+
+use super::Reason;
+use crate::run::application::runners::console;
 use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
+use elenchus_core::command_run::{CommandRun, RunError};
+use elenchus_core::test_report::TestReport;
+
+fn of(output: &str) -> Option<RunError> {
+    let tests = TestReport { failures: console::failures(output), ..TestReport::default() };
+    Reason::of(&CommandRun { tests, ..CommandRun::default() }).map(|reason| reason.error)
+}
 
 #[track_caller]
 fn expect(output: &str, kind: ErrorKind, message: &str) {
@@ -15,7 +25,7 @@ fn pytest_fails_of_the_last_exception_of_its_first_failed_test() {
                   E   AttributeError: 'NoneType' object has no attribute 'recv'\nE   more\n\
                   --- Captured log call ---\nE   logged\n____ test_b ____\nE   assert 1 == 2\n=== 2 failed ===";
     expect(output, Programming, "AttributeError: 'NoneType' object has no attribute 'recv'");
-    expect("____ test_b ____\nE       assert 1 == 2\n=== 1 failed ===", Assertion, "assert 1 == 2");
+    expect("_ a long name _\n_ _ _ _\nE       assert 1 == 2\n=== 1 failed ===", Assertion, "assert 1 == 2");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Reads the line with which a test runner ends, because a pipeline such as `pytest | tee log` hides its exit code.
 
-use regex_automata::meta::Regex;
-use std::sync::LazyLock;
+use crate::patterns::patterns;
 
 patterns! {
     /// The summaries of pytest, unittest, Go, Cargo, Node.js, Jest, Vitest, Mocha, RSpec, Maven and Gradle. With `-qq`,

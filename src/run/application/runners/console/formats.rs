@@ -1,15 +1,14 @@
 //! Finds the errors of the failed tests in the output of each test runner.
 
-use super::{LOST_CONNECTION, TRACE_LINES_MAX};
-use regex_automata::meta::Regex;
+use super::TRACE_LINES_MAX;
+use crate::patterns::patterns;
 use std::ops::Range;
-use std::sync::LazyLock;
 
 /// How many failed tests are read.
 const TESTS_MAX: usize = 200;
 
 patterns! {
-    PYTEST_SECTION = r"^(_{3,} .* _{3,}|-{3,} Captured .*|={3,} .* ={3,})$";
+    PYTEST_SECTION = r"^(_+ [^_].* _+|-{3,} Captured .*|={3,} .* ={3,})$";
     UNITTEST_SECTION = r"^(={70}$|Ran \d+ tests? in )";
     UNITTEST_PROGRESS = r"^[.sxEF]+$";
     GO_MESSAGE = r"^\s+\S+\.go:\d+: ?";
@@ -25,7 +24,7 @@ patterns! {
 pub(super) struct Found {
     pub message: String,
     /// What else the runner says about it, such as the exceptions that preceded it.
-    pub details: String,
+    pub details: Vec<String>,
     pub lines: Range<usize>,
     /// Whether the test has written the message itself.
     pub is_free_text: bool,
@@ -33,7 +32,7 @@ pub(super) struct Found {
 
 impl Found {
     fn typed(message: &str, lines: Range<usize>) -> Found {
-        Found { message: message.trim().into(), details: String::new(), lines, is_free_text: false }
+        Found { message: message.trim().into(), details: Vec::new(), lines, is_free_text: false }
     }
 
     fn free(message: String, lines: Range<usize>) -> Found {
@@ -47,6 +46,13 @@ pub(super) fn errors(lines: &[&str]) -> Vec<Found> {
     let of_process = [go_panic, rust_panic, uncaught, last_line];
     let of_tests = of_tests.into_iter().map(|read| read(lines)).find(|errors| !errors.is_empty());
     of_tests.unwrap_or_else(|| Vec::from_iter(of_process.into_iter().find_map(|read| read(lines))))
+}
+
+/// Whether nothing follows this message but what a runtime prints about an uncaught exception.
+pub(in crate::run) fn ends_with_exception(output: &str, message: &str) -> bool {
+    let first_line = message.trim().lines().next().unwrap_or_default();
+    let mut rest = output.lines().rev().take_while(|line| !line.contains(first_line));
+    output.contains(first_line) && rest.all(|line| EPILOGUE.is_match(line) || message.contains(line.trim()))
 }
 
 /// The positions of the lines that fit.
@@ -67,7 +73,7 @@ fn with_stack(lines: &[&str], start: usize) -> Range<usize> {
 /// It lists errors before failures, although that of a teardown follows its test.
 fn pytest(lines: &[&str]) -> Vec<Found> {
     let mut sections =
-        Vec::from_iter(starts(lines, |line| line.starts_with("___") && PYTEST_SECTION.is_match(line)));
+        Vec::from_iter(starts(lines, |line| line.starts_with('_') && PYTEST_SECTION.is_match(line)));
     sections.sort_by_key(|start| lines[*start].contains(" ERROR at teardown of "));
     sections.into_iter().filter_map(|start| pytest_section(lines, start)).collect()
 }
@@ -77,7 +83,7 @@ fn pytest_section(lines: &[&str], start: usize) -> Option<Found> {
     let end = next(lines, start + 1, |line| PYTEST_SECTION.is_match(line));
     let is_error = |at: &usize| lines[*at].starts_with("E   ");
     let last = (start + 1..end).rfind(|at| is_error(at) && !lines[at - 1].starts_with('E'))?;
-    let details = (start..end).filter(is_error).map(|at| lines[at]).collect();
+    let details = (start..end).filter(is_error).map(|at| lines[at].into()).take(TRACE_LINES_MAX).collect();
     Some(Found { details, ..Found::typed(&lines[last][1..], start..end) })
 }
 
@@ -95,7 +101,8 @@ fn unittest(lines: &[&str]) -> Vec<Found> {
             UNITTEST_SECTION.is_match(line) || matches!(line, "Stdout:" | "Stderr:")
         });
         let last = python_exception(&lines[..end]).filter(|last| *last > start)?;
-        let details = lines[start + 1..last].iter().filter(|line| !line.starts_with(' ')).copied().collect();
+        let earlier = lines[start + 1..last].iter().filter(|line| !line.starts_with(' '));
+        let details = earlier.map(|line| (*line).into()).take(TRACE_LINES_MAX).collect();
         Some(Found { details, ..Found::typed(lines[last], start..last + 1) })
     };
     sections.into_iter().filter_map(section).collect()
@@ -113,7 +120,7 @@ fn go_test(lines: &[&str]) -> Vec<Found> {
         .collect()
 }
 
-/// Go does not tell a logged message from a fatal one, so the last one counts, after any about a lost connection. With
+/// Go does not tell a logged message from a fatal one, so the last one counts, and the others are details. With
 /// `-v`, the messages of a test precede the line with its `result`.
 fn go_messages(lines: &[&str], result: usize) -> Vec<Found> {
     let end = next(lines, result + 1, |line| !line.starts_with(' '));
@@ -133,12 +140,8 @@ fn go_messages(lines: &[&str], result: usize) -> Vec<Found> {
     };
     let mut messages = Vec::from_iter((start..end).filter_map(message));
     let last = messages.pop();
-    messages
-        .into_iter()
-        .find(|found| LOST_CONNECTION.is_match(&found.message))
-        .into_iter()
-        .chain(last)
-        .collect()
+    let details = messages.into_iter().map(|found| found.message).take(TRACE_LINES_MAX).collect();
+    Vec::from_iter(last.map(|last| Found { details, ..last }))
 }
 
 fn go_panic(lines: &[&str]) -> Option<Found> {
@@ -182,7 +185,7 @@ fn tap_test(lines: &[&str], start: usize) -> Option<Found> {
     let name = field("name:").unwrap_or_else(|| "Error".into());
     let found = Found::typed(&format!("{name}: {error}"), start..end.min(start + TRACE_LINES_MAX));
     let operator = field("operator:").map(|operator| format!("operator: {operator}"));
-    Some(Found { details: operator.unwrap_or_default(), ..found })
+    Some(Found { details: Vec::from_iter(operator), ..found })
 }
 
 fn rust_panic(lines: &[&str]) -> Option<Found> {

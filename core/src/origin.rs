@@ -1,0 +1,96 @@
+//! Which test and which lines of the user's project have sent a call.
+
+use crate::test_report::TestPhase;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+/// The directories in which test runners expect tests and their helpers.
+const TEST_DIRECTORIES: [&str; 7] =
+    ["test", "tests", "__tests__", "spec", "testutil", "testutils", "testdata"];
+
+/// It is empty if no plugin has seen the call.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub test: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<TestPhase>,
+    /// Places in the project as `path:line`, innermost first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub frames: Vec<String>,
+}
+
+/// Whose call it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    /// The application's, as far as is known.
+    #[default]
+    Application,
+    /// The body of a test has used a library itself, as an assertion does.
+    Test,
+    /// It was sent before or after the body of a test.
+    Fixture,
+}
+
+impl Origin {
+    pub fn role(&self) -> Role {
+        match (self.phase, self.frames.first()) {
+            (Some(TestPhase::Setup | TestPhase::Teardown), _) => Role::Fixture,
+            (_, Some(innermost)) if is_test_code(innermost) => Role::Test,
+            _ => Role::Application,
+        }
+    }
+
+    /// The test in whose body it was sent.
+    pub fn body(&self) -> Option<&str> {
+        self.test.as_deref().filter(|_| self.phase == Some(TestPhase::Call))
+    }
+
+    /// The way through the code that has led to the call. Tests that take the same way through the application share it.
+    pub fn path(&self) -> Vec<&str> {
+        let frames = self.frames.iter().map(String::as_str);
+        match self.role() {
+            Role::Fixture => Vec::new(),
+            _ if self.frames.is_empty() => Vec::from_iter(self.body()),
+            Role::Test => frames.collect(),
+            Role::Application => frames.take_while(|frame| !is_test_code(frame)).collect(),
+        }
+    }
+}
+
+/// Whether a `path:line` is in a file that the conventions of test runners set apart from the application.
+fn is_test_code(frame: &str) -> bool {
+    let path = Path::new(frame.rsplit_once(':').map_or(frame, |(path, _)| path));
+    let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+    let is_test_file = matches!(stem, "test" | "tests" | "conftest")
+        || stem.starts_with("test_")
+        || ["_test", ".test", ".spec"].iter().any(|suffix| stem.ends_with(suffix));
+    let mut directories = path.parent().into_iter().flatten();
+    is_test_file || directories.any(|directory| TEST_DIRECTORIES.iter().any(|name| directory == *name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn origin(phase: TestPhase, frames: &[&str]) -> Origin {
+        let frames = frames.iter().map(|frame| (*frame).into()).collect();
+        Origin { test: Some("t".into()), phase: Some(phase), frames }
+    }
+
+    #[test]
+    fn only_the_frames_below_a_test_are_those_of_the_application() {
+        let through_view =
+            origin(TestPhase::Call, &["shop/db.py:3", "shop/views.py:9", "shop/tests.py:5", "manage.py:1"]);
+        assert_eq!(through_view.role(), Role::Application);
+        assert_eq!(through_view.path(), ["shop/db.py:3", "shop/views.py:9"]);
+        for file in ["shop/tests.py:5", "src/cart.test.ts:1", "db_test.go:7", "src/test/java/Cart.java:2"] {
+            assert_eq!(origin(TestPhase::Call, &[file, "manage.py:1"]).role(), Role::Test, "{file}");
+        }
+        assert_eq!(origin(TestPhase::Call, &["contest/latest.py:1"]).role(), Role::Application);
+        assert_eq!(origin(TestPhase::Setup, &["shop/db.py:3"]).role(), Role::Fixture);
+        assert_eq!(origin(TestPhase::Call, &[]).path(), ["t"]);
+    }
+}

@@ -1,0 +1,106 @@
+//! Finds the error that has failed a run, and tells a failed assertion from a lost connection.
+//!
+//! Only the first failed test can prove a bug, because later ones may fail from what it has left behind. Whatever could be
+//! either is [`ErrorKind::Other`], which the user decides.
+//!
+//! | module | decides by |
+//! |---|---|
+//! | `types` | the types and codes that a runner reports |
+//! | `words` | the text, where an error has no telling type |
+
+#[cfg(test)]
+mod printed_tests;
+#[cfg(test)]
+mod tests;
+mod types;
+mod words;
+
+use elenchus_core::command_run::{CommandRun, ErrorKind, RunError};
+use elenchus_core::program::one_line;
+use elenchus_core::test_report::{Failure, Source, TestError};
+
+const MESSAGE_CHARS_MAX: usize = 300;
+
+/// Why a run has failed.
+pub(super) struct Reason<'r> {
+    pub error: RunError,
+    /// `None` if the history has only the classified error.
+    pub failure: Option<&'r Failure>,
+}
+
+impl<'r> Reason<'r> {
+    /// `None` if the run has passed, or has left no trace of an error.
+    pub fn of(run: &'r CommandRun) -> Option<Reason<'r>> {
+        let failures = &run.tests.failures;
+        let Some(first) = failures.first() else {
+            return run.error.clone().map(|error| Reason { error, failure: None });
+        };
+        let unexplained = failures.iter().find(|failure| !is_of_fault(kind(failure)));
+        let (failure, kind) = match unexplained {
+            Some(later) if is_of_fault(kind(first)) => (later, ErrorKind::Other),
+            // The tests may have passed in the end, so that this proves no bug.
+            Some(_) if run.tests.is_retried => (first, ErrorKind::Other),
+            _ => (first, kind(first)),
+        };
+        let text = failure.chain.first().map(TestError::text).unwrap_or_default();
+        let error = RunError {
+            kind,
+            message: one_line(&text, MESSAGE_CHARS_MAX),
+            trace: failure.trace.lines().map(Into::into).collect(),
+        };
+        Some(Reason { error, failure: Some(failure) })
+    }
+
+    /// The innermost place of the project at which it arose, as `path:line`.
+    pub fn line(&self) -> Option<&'r str> {
+        self.failure?.frames.first().map(String::as_str)
+    }
+
+    /// Empty if it is unknown.
+    pub fn type_name(&self) -> &'r str {
+        let error = self.failure.and_then(|failure| failure.chain.first());
+        error.and_then(|error| error.types.first()).map_or("", String::as_str)
+    }
+
+    /// What identifies its test and its line of code, if that is known.
+    pub fn place(&self) -> Option<String> {
+        let failure = self.failure?;
+        Some(format!("{}\n{}", failure.test.as_deref().unwrap_or_default(), failure.statement.as_ref()?))
+    }
+}
+
+/// Whether a fault may lead to such an error in correct code.
+fn is_of_fault(kind: ErrorKind) -> bool {
+    matches!(kind, ErrorKind::Connection | ErrorKind::Timeout)
+}
+
+fn kind(failure: &Failure) -> ErrorKind {
+    let Some((error, causes)) = failure.chain.split_first() else { return ErrorKind::Other };
+    if failure.source != Source::Runner {
+        return words::of_printed(error, causes, failure.source);
+    }
+    let of_causes = causes.iter().map(own_kind).filter(|kind| is_of_fault(*kind));
+    let cause = of_causes.min_by_key(|kind| *kind != ErrorKind::Connection);
+    match (own_kind(error), cause) {
+        // The test may only have insisted on a success.
+        (ErrorKind::Assertion, Some(_)) => ErrorKind::Other,
+        (ErrorKind::Assertion, None) if words::compares_server_error(&error.message) => ErrorKind::Other,
+        (ErrorKind::Programming, Some(cause)) if types::may_wrap_network_error(error) => cause,
+        (ErrorKind::Other, Some(cause)) => cause,
+        // It is a message of the test's own, as in Go, and quotes no error.
+        (ErrorKind::Other, None) if error.types.is_empty() && causes.is_empty() => {
+            words::of_test_message(&error.message)
+        }
+        (own, _) => own,
+    }
+}
+
+fn own_kind(error: &TestError) -> ErrorKind {
+    match types::kind(error) {
+        Some(kind) => kind,
+        // A message of the test is judged as a whole.
+        None if error.types.is_empty() && !error.is_from_socket => ErrorKind::Other,
+        None if types::is_vague(error) => words::of_error(&error.message),
+        None => ErrorKind::Other,
+    }
+}

@@ -1,0 +1,29 @@
+//! Finds the values in `COM_STMT_EXECUTE`. Many drivers send their types only with a statement's first execution.
+
+use super::split_number;
+
+const FLAGS_AND_ITERATIONS_BYTES: usize = 5;
+const TYPE_BYTES: usize = 2;
+
+/// The bitmap of the parameters that are `NULL`, and the values of the others. `arguments` follow the statement's id.
+pub(super) fn values(arguments: &[u8], mut count: usize, has_attributes: bool) -> Option<[&[u8]; 2]> {
+    let mut rest = arguments.get(FLAGS_AND_ITERATIONS_BYTES..)?;
+    if has_attributes {
+        let (with_attributes, after) = split_number(rest)?;
+        count = usize::try_from(with_attributes).ok()?;
+        rest = after;
+    }
+    let (nulls, rest) = rest.split_at_checked(count.div_ceil(8))?;
+    let (has_types, mut rest) = rest.split_first()?;
+    if *has_types == 0 {
+        return Some([nulls, rest]);
+    }
+    for _ in 0..count {
+        rest = rest.get(TYPE_BYTES..)?;
+        if has_attributes {
+            let (name_length, after) = split_number(rest)?;
+            rest = after.get(usize::try_from(name_length).ok()?..)?;
+        }
+    }
+    Some([nulls, rest])
+}

@@ -1,0 +1,131 @@
+//! A call fault that has hit, and what has followed it.
+
+use super::call_faults::{Connection, Seen};
+use super::calls::Write;
+use elenchus_core::call_fault::{Action, CallFault, Hit};
+use elenchus_core::origin::Origin;
+use elenchus_core::process::NodeId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::watch;
+
+/// The proxy carries out what happens to its connection, and the trial the rest.
+#[derive(Clone)]
+pub struct Strike {
+    pub fault: CallFault,
+    /// The node to which the call went.
+    pub node: NodeId,
+    pub(super) began: Instant,
+    connection: u64,
+    origin: Arc<Origin>,
+    detail: String,
+    course: watch::Sender<Course>,
+}
+
+/// What has followed a fault so far.
+#[derive(Default)]
+struct Course {
+    ended: Option<Instant>,
+    has_given_up: bool,
+    overtaken_by: Option<String>,
+    /// What the server has committed with the replies that the fault withholds.
+    withheld: Vec<Write>,
+    repeated_write: Option<String>,
+    /// Whether another connection has made the same call during a delay.
+    has_rival: bool,
+    /// The calls whose writes other connections have committed during a delay.
+    rival_writes: BTreeSet<String>,
+    raced_write: Option<String>,
+}
+
+impl Strike {
+    pub(super) fn new(fault: CallFault, connection: &Connection, seen: &Seen) -> Strike {
+        let course = Course { withheld: seen.committed().to_vec(), ..Course::default() };
+        Strike {
+            fault,
+            node: connection.node.clone(),
+            began: Instant::now(),
+            connection: connection.number,
+            origin: seen.origin.clone(),
+            detail: seen.message.detail.clone(),
+            course: watch::Sender::new(course),
+        }
+    }
+
+    /// Notes that the fault is no longer in force. A silent or delayed connection then goes on.
+    pub fn end(&self) {
+        self.course.send_modify(|course| _ = course.ended.get_or_insert_with(Instant::now));
+    }
+
+    pub async fn ended(&self) {
+        // It has a sender itself, so the channel cannot close.
+        let _ = self.course.subscribe().wait_for(|course| course.ended.is_some()).await;
+    }
+
+    /// Ends it, because the caller has closed the connection.
+    pub(super) fn give_up(&self) {
+        self.course.send_modify(|course| course.has_given_up |= course.ended.is_none());
+        self.end();
+    }
+
+    /// Ends it, because the caller no longer waits for the reply, and has sent this call.
+    pub(super) fn overtake(&self, call: &str) {
+        self.course.send_modify(|course| {
+            if course.ended.is_none() {
+                course.overtaken_by = Some(call.into());
+            }
+        });
+        self.end();
+    }
+
+    /// Notes a later reply of the same pipeline, which the fault withholds too.
+    pub(super) fn withhold(&self, seen: &Seen) {
+        self.course.send_modify(|course| course.withheld.extend_from_slice(seen.committed()));
+    }
+
+    /// Notes a later message on any connection.
+    pub(super) fn follow(&self, connection: &Connection, seen: &Seen) {
+        let is_delay = self.fault.action == Action::DelayReply;
+        self.course.send_modify(|course| {
+            let was_awaited = course.ended.is_some() && !course.has_given_up && course.overtaken_by.is_none();
+            let has_had_reply = is_delay && was_awaited;
+            let is_repeated = |write: &&Write| !write.is_idempotent && course.withheld.contains(write);
+            if let Some(write) = seen.committed().iter().find(is_repeated).filter(|_| !has_had_reply) {
+                course.repeated_write.get_or_insert(write.call.clone());
+            }
+            if is_delay {
+                self.look_for_race(course, connection, seen);
+            }
+        });
+    }
+
+    /// A delay has opened a race if another connection writes meanwhile, and the delayed caller then does the same.
+    fn look_for_race(&self, course: &mut Course, connection: &Connection, seen: &Seen) {
+        let is_own = connection.number == self.connection;
+        let mut writes = seen.committed().iter().map(|write| &write.call);
+        if course.ended.is_none() && !is_own {
+            course.has_rival |= super::calls::is_named(&self.fault.call, &seen.message.name);
+            course.rival_writes.extend(writes.cloned());
+        } else if is_own || course.has_rival && connection.caller == self.fault.caller {
+            let raced = writes.find(|call| course.rival_writes.contains(*call)).cloned();
+            course.raced_write = course.raced_write.take().or(raced);
+        }
+    }
+
+    pub(super) fn hit(&self) -> Hit {
+        let course = self.course.borrow();
+        let ms = |until: Instant| until.duration_since(self.began).as_millis() as u64;
+        Hit {
+            fault: self.fault.clone(),
+            origin: Origin::clone(&self.origin),
+            detail: self.detail.clone(),
+            before_end_ms: ms(Instant::now()),
+            lasted_ms: course.ended.map(ms),
+            has_given_up: course.has_given_up,
+            overtaken_by: course.overtaken_by.clone(),
+            repeated_write: course.repeated_write.clone(),
+            raced_write: course.raced_write.clone(),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Verdicts that follow from what the tests and the server did, whatever the wording.
+
+use super::sweeps::{LOST_REPLY, counter};
+use super::{ASK, Project};
+use crate::common::live::User;
+use crate::common::parallel::side_by_side;
+
+const TESTS: &str = "-- python3 -m unittest orders";
+
+fn orders() -> Option<Project> {
+    let project = counter()?;
+    project.write("orders.py", include_str!("orders.py"));
+    Some(project)
+}
+
+#[test]
+fn only_a_write_that_took_effect_too_often_is_a_duplicate_and_a_skip_is_no_pass() {
+    let cases = [
+        ("OwnError", 1, "the server ran it twice"),
+        ("TwiceOnPurpose", 2, "if that is allowed"),
+        ("Skips", 2, "ran only 1 of its 2 tests"),
+    ];
+    side_by_side(cases, |(class, code, said)| {
+        let Some(project) = orders() else { return };
+        project.with_call_faults(LOST_REPLY, &format!("{TESTS}.{class}")).expect(code, &[said]);
+    });
+}
+
+#[test]
+fn a_delay_is_a_violation_if_it_opens_a_race_and_not_if_it_outlasts_a_deadline() {
+    let delay = r#"{ action = "delay-reply", call = "GET /orders/#" }"#;
+    side_by_side([("Race", 1, "another connection"), ("Deadline", 2, "outlasted")], |(class, code, said)| {
+        let Some(project) = orders() else { return };
+        project.with_call_faults(delay, &format!("{TESTS}.{class}")).expect(code, &[said]);
+    });
+}
+
+#[test]
+fn under_random_faults_an_assertion_that_fails_of_a_duplicate_is_a_violation() {
+    let fault = r#"{ at = "0s", for = "5s", fault.connections = { nodes = "n1", mode.reset = "30%" } }"#;
+    side_by_side(
+        [("Retries", 1, "ran it twice"), ("Deadline", 0, "after healing")],
+        |(class, code, said)| {
+            let Some(project) = orders() else { return };
+            let flags = format!("--time-limit 6s --set 'schedule=[{fault}]'");
+            project.run(&format!("test campaign.toml {flags} {TESTS}.{class}")).expect(code, &[said]);
+        },
+    );
+}
+
+#[test]
+fn neither_skips_nor_other_files_hide_that_nothing_has_passed() {
+    let suite = |body: &str| {
+        format!("import unittest\nclass T(unittest.TestCase):\n    def test(self): self.{body}('no')")
+    };
+    let cases = [
+        ("skipTest", "python3 -m unittest", "skipped its only test"),
+        ("fail", "python3 -m unittest; echo '<coverage/>' > coverage.xml", "reports failed tests"),
+        ("assertTrue", "python3 -m unittest; : > junit.xml", "junit.xml cannot be read"),
+    ];
+    side_by_side(cases, |(body, script, said)| {
+        let Some(project) = Project::new(User::Myself) else { return };
+        project.write("test_it.py", &suite(body));
+        project.test("", &format!("{ASK} count; {script}")).expect(2, &[said]);
+    });
+}
+
+#[test]
+fn a_worker_without_calls_was_not_tested_unless_that_is_accepted() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    let flags = r#"--worker 'sleep 600' --time-limit 2s --set 'schedule=[{ at = "300ms", for = "500ms", fault.pause.nodes = "n1" }]'"#;
+    let idle = project.test(flags, &format!("{ASK} count"));
+    idle.expect(2, &["made no call"]);
+    let signature =
+        idle.said.split('`').find(|part| part.starts_with("command/idle-worker-")).expect("a signature");
+    project.test(&format!("{flags} --accept {signature}"), &format!("{ASK} count")).expect(0, &[]);
+}
+
+#[test]
+fn a_hunt_that_has_tested_nothing_fails_even_if_only_violations_should() {
+    let Some(project) = orders() else { return };
+    let hunt = "hunt campaign.toml --budget 1s --fail-on invalid -- sh -c 'sleep 1; python3 -m unittest orders.Skips'";
+    project.run(hunt).expect(2, &["no fault has hit"]);
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_hunt_reaches_a_late_write_with_a_random_name_and_spares_the_fixture() {
+    let Some(project) = orders() else { return };
+    let hunt = project.run(&format!("hunt campaign.toml --budget 60s {TESTS}.LateAndRandom"));
+    hunt.expect(
+        1,
+        &[
+            "POST /orders/<any>",
+            "test_2_careless",
+            "findings: 1;",
+            "only fixtures and assertions make them: 1",
+        ],
+    );
+}
