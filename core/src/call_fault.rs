@@ -199,6 +199,8 @@ pub struct Hit {
     pub overtaken_by: Option<String>,
     /// The write that the server had run before the fault, and then ran again with the same values.
     pub repeated_write: Option<String>,
+    /// The write that the server had committed, and that the same call in the code then sent again, as a driver's retry does.
+    pub resent_write: Option<String>,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
 }

@@ -77,6 +77,8 @@ pub struct Repetition {
 pub struct WorkerCall {
     pub worker: String,
     pub call: String,
+    /// How many such replies it has had.
+    pub values: u64,
 }
 
 /// How a run has ended.

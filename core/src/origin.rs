@@ -4,9 +4,10 @@ use crate::test_report::TestPhase;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// The directories in which test runners expect tests and their helpers.
-const TEST_DIRECTORIES: [&str; 7] =
-    ["test", "tests", "__tests__", "spec", "testutil", "testutils", "testdata"];
+/// The directories in which test runners expect tests.
+const TEST_DIRECTORIES: [&str; 4] = ["test", "tests", "__tests__", "spec"];
+/// The files and directories whose code prepares and examines the data of tests.
+const HELPERS: [&str; 4] = ["conftest.py", "testutil", "testutils", "testdata"];
 
 /// It is empty if no plugin has seen the call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ pub enum Role {
     Application,
     /// The body of a test has used a library itself, as an assertion does.
     Test,
-    /// It was sent before or after the body of a test.
+    /// It was sent before or after the body of a test, or by a helper of tests.
     Fixture,
 }
 
@@ -38,6 +39,7 @@ impl Origin {
     pub fn role(&self) -> Role {
         match (self.phase, self.frames.first()) {
             (Some(TestPhase::Setup | TestPhase::Teardown), _) => Role::Fixture,
+            (Some(TestPhase::Call), Some(innermost)) if is_helper(innermost) => Role::Fixture,
             (_, Some(innermost)) if is_test_code(innermost) => Role::Test,
             _ => Role::Application,
         }
@@ -62,13 +64,23 @@ impl Origin {
 
 /// Whether a `path:line` is in a file that the conventions of test runners set apart from the application.
 fn is_test_code(frame: &str) -> bool {
-    let path = Path::new(frame.rsplit_once(':').map_or(frame, |(path, _)| path));
+    let path = path_of(frame);
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    let is_test_file = matches!(stem, "test" | "tests" | "conftest")
+    let is_test_file = matches!(stem, "test" | "tests")
         || stem.starts_with("test_")
         || ["_test", ".test", ".spec"].iter().any(|suffix| stem.ends_with(suffix));
     let mut directories = path.parent().into_iter().flatten();
-    is_test_file || directories.any(|directory| TEST_DIRECTORIES.iter().any(|name| directory == *name))
+    is_test_file
+        || is_helper(frame)
+        || directories.any(|directory| TEST_DIRECTORIES.iter().any(|name| directory == *name))
+}
+
+fn is_helper(frame: &str) -> bool {
+    path_of(frame).iter().any(|part| HELPERS.iter().any(|name| part == *name))
+}
+
+fn path_of(frame: &str) -> &Path {
+    Path::new(frame.rsplit_once(':').map_or(frame, |(path, _)| path))
 }
 
 #[cfg(test)]
@@ -91,6 +103,7 @@ mod tests {
         }
         assert_eq!(origin(TestPhase::Call, &["contest/latest.py:1"]).role(), Role::Application);
         assert_eq!(origin(TestPhase::Setup, &["shop/db.py:3"]).role(), Role::Fixture);
+        assert_eq!(origin(TestPhase::Call, &["internal/testutil/seed.go:3"]).role(), Role::Fixture);
         assert_eq!(origin(TestPhase::Call, &[]).path(), ["t"]);
     }
 }

@@ -82,7 +82,7 @@ pub struct TestReport {
     pub skipped: u64,
     /// The first ones, in the order in which they happened.
     pub failures: Vec<Failure>,
-    /// Whether a later runner of the same command may have passed the tests that failed.
+    /// Whether a later attempt may have passed the tests that failed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_retried: bool,
 }

@@ -149,7 +149,7 @@ pub(super) const VAGUE: figure::Figure<Vec<String>> = figure::Figure::new("vague
 /// The signatures that an earlier release printed for the same failures, by today's signature.
 pub(super) const FORMER: figure::Figure<BTreeMap<String, String>> = figure::Figure::new("former_signatures");
 
-/// What the signatures of one crash have in common, for those that can have several.
+/// What the signatures of one crash, or of the failures after one kind of retry, have in common.
 pub(crate) const FAMILIES: figure::Figure<BTreeMap<String, String>> =
     figure::Figure::new("signature_families");
 

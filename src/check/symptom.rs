@@ -56,7 +56,8 @@ pub(crate) fn may_follow_from(signature: &str, other: &str) -> bool {
 
 /// Whether a test has failed in its run with a call fault. These classes only say what the proxy saw before that.
 pub(crate) fn is_test_failure(signature: &str) -> bool {
-    const CLASSES: [&str; 3] = ["command/assertion", "command/duplicate-write", "command/foreign-reply"];
+    const CLASSES: [&str; 4] =
+        ["command/assertion", "command/duplicate-write", "command/false-error", "command/foreign-reply"];
     CLASSES.iter().any(|class| super::signature::is_named(signature, class))
 }
 

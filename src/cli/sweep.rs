@@ -22,7 +22,8 @@ const CALLS_MAX: usize = 4;
 pub(super) fn print_recordings(rows: &Rows) {
     if let Some(table) = sweep::table(rows) {
         let cells: usize = table.counts().iter().map(|(_, count)| count).sum();
-        output!("recorded {} distinct calls, which can have {cells} faults", table.calls.len());
+        let plural = if table.calls.len() == 1 { "" } else { "s" };
+        output!("recorded {} distinct call{plural}, which can have {cells} faults", table.calls.len());
     }
 }
 

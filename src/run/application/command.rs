@@ -241,11 +241,12 @@ fn answered_since(before: &[ApplicationCall], now: Vec<ApplicationCall>) -> Vec<
     let values = |call: &ApplicationCall| call.values + call.pushes;
     let earlier =
         HashMap::<_, _>::from_iter(before.iter().map(|call| ((&call.caller, &call.name), values(call))));
-    let is_answered = |call: &&ApplicationCall| {
-        values(call) > earlier.get(&(&call.caller, &call.name)).copied().unwrap_or(0)
+    let since = |call: &ApplicationCall| WorkerCall {
+        worker: call.caller.clone(),
+        call: call.name.clone(),
+        values: values(call) - earlier.get(&(&call.caller, &call.name)).copied().unwrap_or(0),
     };
-    let answered = now.iter().filter(is_answered).take(WORKER_CALLS_MAX);
-    answered.map(|call| WorkerCall { worker: call.caller.clone(), call: call.name.clone() }).collect()
+    now.iter().map(since).filter(|call| call.values > 0).take(WORKER_CALLS_MAX).collect()
 }
 
 /// The connector of the trial, and its client.

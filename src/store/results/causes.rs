@@ -260,9 +260,10 @@ fn is_same_bug(one: &str, other: &str, all: &BySignature<'_>) -> bool {
         return checker(one) == checker(other);
     }
     let trials = |signature: &str| all.get(signature).into_iter().flatten();
-    if !is_test_failure(one) || !is_test_failure(other) {
-        let family = trials(one).find_map(|row| row.family_of(one));
-        return trials(other).any(|row| row.is_of_family(other, family));
+    let family = trials(one).find_map(|row| row.family_of(one));
+    let is_of_family = trials(other).any(|row| row.is_of_family(other, family));
+    if is_of_family || !is_test_failure(one) || !is_test_failure(other) {
+        return is_of_family;
     }
     let faults = |signature| BTreeSet::from_iter(trials(signature).filter_map(|row| row.call_faults()));
     fingerprint(one) == fingerprint(other) || !faults(one).is_disjoint(&faults(other))

@@ -27,6 +27,8 @@ pub(crate) enum Need {
     Call,
     /// It is at a write from another place in the code, or at one that only some recordings had.
     Write,
+    /// It is at a later occurrence of a write from an unknown place.
+    Occurrence,
     Optional,
 }
 
@@ -49,6 +51,8 @@ impl Aim {
     pub fn includes(self, call: &ApplicationCall, sender: &Sender) -> bool {
         match sender.role {
             Role::Application => true,
+            // No assertion writes. A framework may do all the work, as a generic view of Django does.
+            Role::Test if sender.firsts.iter().any(|first| first.is_write) => true,
             Role::Test => self.has_only_tests || call.caller != COMMAND,
             Role::Fixture => false,
         }
@@ -112,7 +116,7 @@ impl<'s> Recorded<'s> {
         }
         for write in self.unattributed_writes().filter(|_| action == AT_EVERY_WRITE) {
             let last = self.always(write.reply).min(UNATTRIBUTED_MAX);
-            (write.nth..=last).for_each(|nth| add(at(write.reply, nth), Need::Write));
+            (write.nth..=last).for_each(|nth| add(at(write.reply, nth), Need::Occurrence));
         }
         cells
     }
@@ -205,10 +209,9 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_a_write_needs_a_fault_and_fixtures_and_assertions_get_none() {
+    fn every_way_to_a_write_needs_a_fault_and_fixtures_get_none() {
         let senders = || {
-            let roles =
-                [(Role::Fixture, ""), (Role::Test, "a"), (Role::Application, "b"), (Role::Application, "c")];
+            let roles = [(Role::Fixture, ""), (Role::Application, "b"), (Role::Application, "c")];
             roles.into_iter().zip(1..).map(|((role, path), nth)| sender(role, path, nth)).collect()
         };
         assert_eq!(required(Action::LoseReply, senders()), ["test_b 1", "test_c 1"]);
@@ -217,8 +220,14 @@ mod tests {
     }
 
     #[test]
-    fn tests_without_other_code_are_the_application() {
-        assert_eq!(required(Action::Reset, vec![sender(Role::Test, "a", 1)]), ["test_a 1"]);
+    fn a_test_that_only_reads_is_the_application_only_if_there_is_no_other_code() {
+        let mut read = sender(Role::Test, "a", 1);
+        read.firsts[0].is_write = false;
+        let application = sender(Role::Application, "b", 2);
+        assert_eq!(required(Action::Reset, vec![read.clone()]), ["test_a 1"]);
+        assert_eq!(required(Action::Reset, vec![read, application.clone()]), ["test_b 1"]);
+        let write = sender(Role::Test, "a", 1);
+        assert_eq!(required(Action::LoseReply, vec![write, application]), ["test_a 1", "test_b 1"]);
     }
 
     #[test]

@@ -114,7 +114,7 @@ pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFa
     let reached = swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached);
     let reached = BTreeSet::from_iter(reached.map(|(_, swept)| &swept.faults[..]));
     let is_tested = |Cell { fault, need, .. }: &Cell| match need {
-        Need::Write => reached.contains(std::slice::from_ref(fault)),
+        Need::Write | Need::Occurrence => reached.contains(std::slice::from_ref(fault)),
         _ => marks
             .get(&(&*fault.caller, &*fault.call, fault.action))
             .is_some_and(|mark| *mark > Mark::NotReached),

@@ -20,6 +20,8 @@ pub struct Strike {
     connection: u64,
     origin: Arc<Origin>,
     detail: String,
+    /// The digest of the request whose reply it has hit.
+    request: Option<u64>,
     course: watch::Sender<Course>,
 }
 
@@ -32,6 +34,7 @@ struct Course {
     /// What the server has committed with the replies that the fault withholds.
     withheld: Vec<Write>,
     repeated_write: Option<String>,
+    resent_write: Option<String>,
     /// Whether another connection has made the same call during a delay.
     has_rival: bool,
     /// The calls whose writes other connections have committed during a delay.
@@ -49,6 +52,7 @@ impl Strike {
             connection: connection.number,
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
+            request: seen.message.request,
             course: watch::Sender::new(course),
         }
     }
@@ -94,10 +98,21 @@ impl Strike {
             if let Some(write) = seen.committed().iter().find(is_repeated).filter(|_| !has_had_reply) {
                 course.repeated_write.get_or_insert(write.call.clone());
             }
+            if !has_had_reply && self.is_resent(course, seen) {
+                course.resent_write.get_or_insert(seen.message.name.clone());
+            }
             if is_delay {
                 self.look_for_race(course, connection, seen);
             }
         });
+    }
+
+    /// Whether a reply is to a request that had been committed, and that the same call in the code has sent again.
+    fn is_resent(&self, course: &Course, seen: &Seen) -> bool {
+        let Some(request) = seen.message.request else { return false };
+        let was_committed =
+            course.withheld.iter().any(|write| write.digest == request || self.request == Some(request));
+        was_committed && !self.origin.frames.is_empty() && seen.origin == self.origin
     }
 
     /// A delay has opened a race if another connection writes meanwhile, and the delayed caller then does the same.
@@ -125,6 +140,7 @@ impl Strike {
             has_given_up: course.has_given_up,
             overtaken_by: course.overtaken_by.clone(),
             repeated_write: course.repeated_write.clone(),
+            resent_write: course.resent_write.clone(),
             raced_write: course.raced_write.clone(),
         }
     }

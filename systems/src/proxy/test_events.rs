@@ -35,6 +35,8 @@ struct Reader {
     /// The phase of each test that has not ended, by its process and name.
     running: BTreeMap<(u32, String), TestPhase>,
     results: Vec<TestEvent>,
+    /// The last name of a test, and the same without secrets.
+    last_name: (String, String),
 }
 
 impl TestEvents {
@@ -50,6 +52,7 @@ impl TestEvents {
             claimed: HashMap::new(),
             running: BTreeMap::new(),
             results: Vec::new(),
+            last_name: Default::default(),
         };
         Ok(TestEvents(Some(Arc::new(Mutex::new(reader)))))
     }
@@ -106,7 +109,13 @@ impl Reader {
         }
     }
 
-    fn apply(&mut self, event: TestEvent) {
+    fn apply(&mut self, mut event: TestEvent) {
+        if let TestEvent::Phase { test, .. }
+        | TestEvent::End { test, .. }
+        | TestEvent::Send { origin: Origin { test: Some(test), .. }, .. } = &mut event
+        {
+            self.hide_secrets(test);
+        }
         match event {
             TestEvent::Send { port: Some(port), origin } => _ = self.sends.insert(port, origin.into()),
             TestEvent::Send { port: None, origin } => self.unclaimed = Some(origin.into()),
@@ -120,6 +129,14 @@ impl Reader {
                 }
             }
         }
+    }
+
+    /// The name of a test may have its parameters, such as a URL with a password.
+    fn hide_secrets(&mut self, test: &mut String) {
+        if self.last_name.0 != *test {
+            self.last_name = (test.clone(), elenchus_secrets::hide_recognised(&elenchus_secrets::hide(test)));
+        }
+        test.clone_from(&self.last_name.1);
     }
 
     fn only_test(&self) -> Arc<Origin> {
@@ -164,5 +181,7 @@ mod tests {
             [7, 8, 9, 8].map(test),
             [Some("b"), Some("c"), None, Some("c")].map(|it| it.map(Into::into))
         );
+        write("{\"event\":\"send\",\"pid\":1,\"port\":7,\"test\":\"a[redis://bob:hunter2pw9@db]\"}\n");
+        assert!(!test(7).unwrap().contains("hunter2"));
     }
 }

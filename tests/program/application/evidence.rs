@@ -66,6 +66,17 @@ fn neither_skips_nor_other_files_hide_that_nothing_has_passed() {
 }
 
 #[test]
+fn a_retry_by_the_runner_does_not_hide_a_duplicate() {
+    let Some(project) = orders() else { return };
+    let twice = "import orders, unittest\n\
+                 for attempt in range(2):\n    \
+                     result = unittest.TextTestRunner().run(unittest.TestSuite([orders.Retries('test')]))";
+    project.write("twice.py", twice);
+    let quiet = "-- sh -c 'python3 twice.py 2> /dev/null'";
+    project.with_call_faults(LOST_REPLY, quiet).expect(1, &["passed only at a retry", "duplicate-write"]);
+}
+
+#[test]
 fn a_worker_without_calls_was_not_tested_unless_that_is_accepted() {
     let Some(project) = Project::new(User::Myself) else { return };
     let flags = r#"--worker 'sleep 600' --time-limit 2s --set 'schedule=[{ at = "300ms", for = "500ms", fault.pause.nodes = "n1" }]'"#;
@@ -87,7 +98,7 @@ fn a_hunt_that_has_tested_nothing_fails_even_if_only_violations_should() {
 #[ignore = "slow: the gate runs it"]
 fn gate_only_a_hunt_reaches_a_late_write_with_a_random_name_and_spares_the_fixture() {
     let Some(project) = orders() else { return };
-    let hunt = project.run(&format!("hunt campaign.toml --budget 60s {TESTS}.LateAndRandom"));
+    let hunt = project.run(&format!("hunt campaign.toml --budget 75s --jobs 2 {TESTS}.LateAndRandom"));
     hunt.expect(
         1,
         &[

@@ -86,7 +86,10 @@ impl Candidate {
             (is_of_startup && fault.action == Action::KillCaller, KILL_WITHOUT_WORK),
             (!is_required && fault.nth == 1, OTHER_REPLY),
             (!is_required && fault.nth > 1, LATER_OCCURRENCE),
-            (fault.nth > 1, fault.nth.min(OCCURRENCE_RANKS) as u32),
+            (
+                fault.nth > 1 && matches!(need, Need::Occurrence | Need::Optional),
+                fault.nth.min(OCCURRENCE_RANKS) as u32,
+            ),
         ];
         let added: u32 = additions.iter().filter(|(applies, _)| *applies).map(|(_, rank)| rank).sum();
         Candidate { rank: rank_of(fault.action) + added, faults: vec![fault], is_required }

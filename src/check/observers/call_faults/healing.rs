@@ -52,15 +52,18 @@ impl<'e> Evidence<'e> {
     }
 }
 
-/// The first call that a new worker has made, and the old one no longer made.
+/// The first call that a new worker has made, and the old one no longer made. One that occurred only once may be a late
+/// part of its start.
 fn ceased_call<'r>(healed: &[&CommandRun], with_new_workers: &'r CommandRun) -> Option<&'r WorkerCall> {
-    let has_ceased = |call: &&WorkerCall| healed.iter().all(|run| !run.worker_calls.contains(call));
-    with_new_workers.worker_calls.iter().find(has_ceased)
+    let earlier = Vec::from_iter(healed.iter().flat_map(|run| &run.worker_calls));
+    let has_ceased =
+        |new: &&WorkerCall| earlier.iter().all(|old| (&old.worker, &old.call) != (&new.worker, &new.call));
+    with_new_workers.worker_calls.iter().filter(has_ceased).min_by_key(|call| call.values == 1)
 }
 
 /// A stall is known by the call that has ceased, whichever test notices it.
 fn stall<'e>(judgement: Judgement<'e>, ceased: Option<&WorkerCall>) -> Judgement<'e> {
-    let Some(WorkerCall { worker, call }) = ceased else { return judgement };
+    let Some(WorkerCall { worker, call, .. }) = ceased else { return judgement };
     let subject = if worker == "worker" { "the worker".into() } else { format!("the worker `{worker}`") };
     let sentence = format!("{subject} no longer got anything from {}; {}", code(call), judgement.sentence);
     Judgement { sentence, identity: format!("{worker}\n{call}"), ..judgement }

@@ -43,7 +43,16 @@ pub(super) struct Judgement<'e> {
 /// How a run has failed, as a predicate; `None` if it passed.
 pub(super) fn failure(run: &CommandRun) -> Option<String> {
     let how = run.failure.as_ref()?;
-    let Some(reason) = Reason::of(run).filter(|_| !run.has_hung) else { return Some(how.clone()) };
+    Some(Reason::of(run).filter(|_| !run.has_hung).map_or(how.clone(), |reason| describe(run, &reason)))
+}
+
+/// The same for a run that has passed only because its runner has retried a test. A connection error is no failure then.
+fn retried_failure(run: &CommandRun) -> Option<String> {
+    let reason = Reason::of(run).filter(|reason| reason.error.kind == ErrorKind::Other)?;
+    Some(format!("passed only at a retry, after it had {}", describe(run, &reason)))
+}
+
+fn describe(run: &CommandRun, reason: &Reason<'_>) -> String {
     let own = reason.failure.and_then(|failure| failure.test.as_ref());
     let test = match (own.or(run.failed_tests.first()), run.failed_tests.len()) {
         (None, _) => String::new(),
@@ -52,7 +61,7 @@ pub(super) fn failure(run: &CommandRun) -> Option<String> {
         (Some(test), all) => format!(" in {test} and {} other tests", all - 1),
     };
     let line = reason.line().map(|line| format!(" at {line}")).unwrap_or_default();
-    Some(format!("failed{test} with {}{line}", code(&reason.error.message)))
+    format!("failed{test} with {}{line}", code(&reason.error.message))
 }
 
 impl<'e> Evidence<'e> {
@@ -79,6 +88,12 @@ impl<'e> Evidence<'e> {
                 let write = if write == hit.fault.call { "it".into() } else { code(write) };
                 format!("the caller sent {write} again, and the server ran it twice")
             }));
+            clauses.extend(
+                hit.resent_write
+                    .iter()
+                    .filter(|_| hit.repeated_write.is_none())
+                    .map(|_| "the server had committed it, and the caller sent it again".to_owned()),
+            );
             clauses.join("; ")
         };
         Vec::from_iter(self.hits.iter().map(of_hit)).join("; then ")
@@ -141,7 +156,7 @@ impl<'e> Evidence<'e> {
         if let Some(shortfall) = shortfall(run, self.runs) {
             return unfinished(format!("the command {shortfall}"));
         }
-        let Some(failure) = failure(run) else {
+        let Some(failure) = failure(run).or_else(|| retried_failure(run)) else {
             let outcome =
                 if self.hits.iter().any(has_no_timeout) { Outcome::NoTimeout } else { Outcome::Passed };
             return (self.judged(run, Validity::Valid, "", "the command passed".into()), outcome);
@@ -208,6 +223,7 @@ impl<'e> Evidence<'e> {
                 doubt(format!("{failed}, while the fault was still in force"), outcome)
             }
             _ if has_duplicate => violation("duplicate-write", or_late),
+            ErrorKind::Other if self.has_false_error() => violation("false-error", Outcome::Failed),
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
                 violation("foreign-reply", or_late)
             }
@@ -227,6 +243,23 @@ impl<'e> Evidence<'e> {
             }
             _ => doubt(failed, Outcome::Undecided),
         }
+    }
+
+    /// Whether a write has succeeded, its repetition was refused, and the same test has failed with an error of its own.
+    fn has_false_error(&self) -> bool {
+        let reason = Reason::of(&self.runs[0]).filter(|reason| reason.is_own_error);
+        let Some(failure) = reason.and_then(|reason| reason.failure) else { return false };
+        let is_refused = |hit: &&Hit| hit.resent_write.is_some() && hit.repeated_write.is_none();
+        self.hits
+            .iter()
+            .filter(is_refused)
+            .any(|hit| hit.fault.caller == COMMAND && hit.origin.test == failure.test)
+    }
+
+    /// What the failures that follow from one kind of retry share, at whatever calls and tests they show.
+    pub fn family(&self) -> Option<String> {
+        let [hit] = self.hits else { return None };
+        hit.resent_write.as_ref().map(|_| format!("resent by {}", hit.fault.caller))
     }
 
     /// Whether the run has waited for a fault to end, and has failed first.

@@ -11,6 +11,7 @@ use super::idle_workers::IdleWorkers;
 use super::runs::shortfall;
 use super::test_errors::Reason;
 use crate::check::signature::{self, Finding};
+use crate::check::symptom::is_test_failure;
 use crate::plan::TrialSpec;
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
@@ -182,7 +183,13 @@ impl CallFaultVerdict {
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
         swept.repeated_write = evidence.duplicate().map(Into::into);
-        self.verdict(&evidence.story(), judgements)
+        let verdict = self.verdict(&evidence.story(), judgements);
+        let Some(family) = evidence.family().filter(|_| verdict.validity == Validity::Invalid) else {
+            return verdict;
+        };
+        let of_tests = signature::of(&verdict).into_iter().filter(|signature| is_test_failure(signature));
+        let families = of_tests.map(|signature| (signature, family.clone())).collect();
+        verdict.with(signature::FAMILIES, families)
     }
 
     /// `story` says what happened up to the end of the faults.

@@ -18,6 +18,7 @@ fn hit(action: Action) -> Hit {
         has_given_up: false,
         overtaken_by: None,
         repeated_write: None,
+        resent_write: None,
         raced_write: None,
     }
 }
@@ -209,9 +210,27 @@ fn a_finding_is_known_by_its_test_and_line_or_else_by_its_call() {
 }
 
 #[test]
+fn an_error_after_a_refused_retry_of_a_committed_write_is_false() {
+    let lost = Hit { fault: CallFault::at(Action::LoseReply, COMMAND, "INSERT"), ..hit(Action::LoseReply) };
+    let resent = Hit { resent_write: Some("INSERT".into()), ..lost.clone() };
+    let with_error = |types: [&str; 2]| {
+        let mut runs = recovers(Other);
+        let error = TestError { types: types.map(Into::into).into(), ..TestError::default() };
+        runs[0].tests.failures = vec![Failure { chain: vec![error], ..Failure::default() }];
+        runs
+    };
+    expect(&resent, &with_error(["shop.NameTaken", "Exception"]), Invalid, Some("false-error"));
+    expect(&resent, &with_error(["ConnectionError", "Exception"]), Valid, None);
+    expect(&lost, &with_error(["shop.NameTaken", "Exception"]), Unknown, None);
+}
+
+#[test]
 fn a_stall_names_the_call_that_has_ceased() {
     let calls = |names: &[&str]| {
-        names.iter().map(|call| WorkerCall { worker: "mail".into(), call: (*call).into() }).collect()
+        names
+            .iter()
+            .map(|call| WorkerCall { worker: "mail".into(), call: (*call).into(), values: 2 })
+            .collect()
     };
     let healed = CommandRun { worker_calls: calls(&["SET beat"]), ..run(Healed, Some(Assertion)) };
     let renewed = CommandRun { worker_calls: calls(&["SET beat", "BLPOP mail"]), ..run(NewWorkers, None) };

@@ -26,6 +26,8 @@ pub(super) struct Reason<'r> {
     pub error: RunError,
     /// `None` if the history has only the classified error.
     pub failure: Option<&'r Failure>,
+    /// Whether the runner's first failure is an error that is no assertion, and that no lost connection has caused.
+    pub is_own_error: bool,
 }
 
 impl<'r> Reason<'r> {
@@ -33,7 +35,7 @@ impl<'r> Reason<'r> {
     pub fn of(run: &'r CommandRun) -> Option<Reason<'r>> {
         let failures = &run.tests.failures;
         let Some(first) = failures.first() else {
-            return run.error.clone().map(|error| Reason { error, failure: None });
+            return run.error.clone().map(|error| Reason { error, failure: None, is_own_error: false });
         };
         let unexplained = failures.iter().find(|failure| !is_of_fault(kind(failure)));
         let (failure, kind) = match unexplained {
@@ -48,7 +50,11 @@ impl<'r> Reason<'r> {
             message: one_line(&text, MESSAGE_CHARS_MAX),
             trace: failure.trace.lines().map(Into::into).collect(),
         };
-        Some(Reason { error, failure: Some(failure) })
+        let is_own_error = first.source == Source::Runner
+            && !run.tests.is_retried
+            && first.chain.iter().any(|error| !error.types.is_empty())
+            && told_kinds(&first.chain).all(|kind| kind == ErrorKind::Other);
+        Some(Reason { error, failure: Some(failure), is_own_error })
     }
 
     /// The innermost place of the project at which it arose, as `path:line`.
@@ -65,7 +71,11 @@ impl<'r> Reason<'r> {
     /// What identifies its test and its line of code, if that is known.
     pub fn place(&self) -> Option<String> {
         let failure = self.failure?;
-        Some(format!("{}\n{}", failure.test.as_deref().unwrap_or_default(), failure.statement.as_ref()?))
+        let test = failure.test.as_deref().unwrap_or_default();
+        // pytest adds the parameters, which may be random.
+        let function =
+            test.split_once('[').filter(|_| test.ends_with(']')).map_or(test, |(function, _)| function);
+        Some(format!("{function}\n{}", failure.statement.as_ref()?))
     }
 }
 
@@ -86,13 +96,24 @@ fn kind(failure: &Failure) -> ErrorKind {
         (ErrorKind::Assertion, Some(_)) => ErrorKind::Other,
         (ErrorKind::Assertion, None) if words::compares_server_error(&error.message) => ErrorKind::Other,
         (ErrorKind::Programming, Some(cause)) if types::may_wrap_network_error(error) => cause,
-        (ErrorKind::Other, Some(cause)) => cause,
+        (ErrorKind::Other, Some(cause)) if !is_error_of_handler(&failure.chain) => cause,
         // It is a message of the test's own, as in Go, and quotes no error.
         (ErrorKind::Other, None) if error.types.is_empty() && causes.is_empty() => {
             words::of_test_message(&error.message)
         }
         (own, _) => own,
     }
+}
+
+/// The kinds of a chain, up to an error that tells more than the ones that were being handled when it was raised.
+fn told_kinds(chain: &[TestError]) -> impl Iterator<Item = ErrorKind> {
+    let telling = chain.iter().position(|error| types::kind(error).is_some());
+    chain[..telling.map_or(chain.len(), |at| at + 1)].iter().map(own_kind)
+}
+
+/// Whether the code that handled a lost connection has failed in its own way, as when the server refuses its retry.
+fn is_error_of_handler(chain: &[TestError]) -> bool {
+    !told_kinds(chain).any(is_of_fault)
 }
 
 fn own_kind(error: &TestError) -> ErrorKind {

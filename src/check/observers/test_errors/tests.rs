@@ -45,6 +45,10 @@ fn a_cause_excuses_a_wrapper_but_neither_an_assertion_nor_a_mistake() {
     expect(&[error("shop.TryLater Exception", ""), reset()], Connection);
     expect(&[error("AssertionError Exception", ""), reset()], Other);
     expect(&[error("TypeError Exception", ""), reset()], Programming);
+    expect(&[error("ValueError Exception", ""), reset()], Other);
+    let conflict = TestError { code: Some("23505".into()), ..error("psycopg.UniqueViolation Exception", "") };
+    expect(&[error("sqlalchemy.exc.IntegrityError Exception", ""), conflict, reset()], Other);
+    expect(&[error("sqlite3.OperationalError Exception", "")], Other);
     expect(&[error("TypeError Error", "fetch failed"), reset()], Connection);
 }
 

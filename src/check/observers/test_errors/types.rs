@@ -8,6 +8,10 @@ const ASSERTIONS: &str = "AssertionError AssertionFailedError ComparisonFailure 
 const MISTAKES: &str = "TypeError AttributeError NameError UnboundLocalError KeyError IndexError ZeroDivisionError \
                         RecursionError ReferenceError RangeError NoMethodError NullPointerException ClassCastException \
                         IndexOutOfBoundsException ArrayIndexOutOfBoundsException ConcurrentModificationException";
+/// These are about data, so they stand for no lost connection, whatever was being handled when they were raised.
+const BAD_DATA: &str = "ValueError OverflowError NotImplementedError FileNotFoundError StopIteration";
+/// It has the types of other SQL drivers, but no connection to lose.
+const SQLITE: &str = "sqlite3.";
 /// Go's name for all mistakes that its runtime finds.
 const GO_MISTAKE: &str = "runtime.Error";
 const TIMEOUTS: &str = "TimeoutError TimeoutException Timeout SocketTimeoutException SQLTimeoutException PoolTimeout \
@@ -46,6 +50,8 @@ pub(super) fn kind(error: &TestError) -> Option<ErrorKind> {
         Some(ErrorKind::Connection)
     } else if is_sqlstate || is_of_mysql {
         // The server has answered. Drivers use one type for lost connections and for deadlocks.
+        Some(ErrorKind::Other)
+    } else if error.types.first().is_some_and(|name| is_among(name, BAD_DATA) || name.starts_with(SQLITE)) {
         Some(ErrorKind::Other)
     } else {
         is_one_of(error, LOST_CONNECTIONS).then_some(ErrorKind::Connection)

@@ -46,6 +46,8 @@ struct Reported {
     failures: Vec<Failure>,
     /// That of the last process without a runner that has died of one.
     crash: Vec<Failure>,
+    /// The errors of the attempts that a runner has repeated.
+    of_earlier_attempts: Vec<Failure>,
     is_retried: bool,
 }
 
@@ -76,18 +78,14 @@ impl Sources<'_> {
             is_retried: reported.is_retried || summary == Summary::Mixed,
         };
         if failure.is_none() {
+            tests.is_retried = !reported.of_earlier_attempts.is_empty();
+            tests.failures = for_history(reported.of_earlier_attempts, self.find);
             return CommandRun { tests, ..CommandRun::default() };
         }
         let of_junit = self.junit.tests.into_iter().flat_map(|test| test.failures).collect();
         let crash = if is_last_word(&reported.crash, self.printed) { reported.crash } else { Vec::new() };
         let observed = [reported.failures, of_junit, crash].into_iter().find(|failures| !failures.is_empty());
-        tests.failures = observed.unwrap_or_else(|| console::failures(self.printed));
-        tests.failures.truncate(FAILURES_MAX);
-        tests.failures.iter_mut().skip(TRACES_MAX).for_each(|failure| failure.trace.clear());
-        for failure in &mut tests.failures {
-            failure.statement = failure.frames.first().map(|frame| statement(frame, self.find));
-            hide_secrets(failure);
-        }
+        tests.failures = for_history(observed.unwrap_or_else(|| console::failures(self.printed)), self.find);
         let names = names.into_iter().find(|names| !names.is_empty());
         let names = names.unwrap_or_else(|| console::failed_tests(self.printed));
         let mut known = BTreeSet::new();
@@ -119,17 +117,34 @@ impl Reported {
                 TestEvent::End { test, outcome, failures, .. } if last_attempts.contains(&position) => {
                     reported.is_retried |= outcome == TestOutcome::Passed && failed.contains(&test);
                     if outcome == TestOutcome::Failed {
-                        let named = |failure| Failure { test: Some(test.clone()), ..failure };
-                        reported.failures.extend(failures.into_iter().map(named));
+                        reported.failures.extend(of_test(&test, failures));
                         failed.insert(test.clone());
                     }
                     reported.tests.push(Ended { name: test, outcome, failures: Vec::new() });
                 }
-                TestEvent::End { .. } | TestEvent::Phase { .. } | TestEvent::Send { .. } => {}
+                TestEvent::End { test, failures, .. } => {
+                    reported.of_earlier_attempts.extend(of_test(&test, failures))
+                }
+                TestEvent::Phase { .. } | TestEvent::Send { .. } => {}
             }
         }
         reported
     }
+}
+
+fn of_test(test: &str, failures: Vec<Failure>) -> impl Iterator<Item = Failure> {
+    failures.into_iter().map(|failure| Failure { test: Some(test.into()), ..failure })
+}
+
+/// The first failures, with their statements and without secrets.
+fn for_history(mut failures: Vec<Failure>, find: &dyn Fn(&Path) -> PathBuf) -> Vec<Failure> {
+    failures.truncate(FAILURES_MAX);
+    failures.iter_mut().skip(TRACES_MAX).for_each(|failure| failure.trace.clear());
+    for failure in &mut failures {
+        failure.statement = failure.frames.first().map(|frame| statement(frame, find));
+        hide_secrets(failure);
+    }
+    failures
 }
 
 /// Whether the command has ended with this crash. A script may well go on after one of its steps has crashed.

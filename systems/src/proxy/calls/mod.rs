@@ -82,6 +82,8 @@ pub(crate) struct Message {
     pub detail: String,
     /// Only in a reply.
     pub effect: Effect,
+    /// Only in a reply: the digest of its request, if that could have changed data.
+    pub request: Option<u64>,
 }
 
 /// Where a message has ended.
@@ -100,13 +102,14 @@ struct Found {
     name: String,
     detail: String,
     effect: Effect,
+    request: Option<u64>,
     /// How many bytes the decoder has taken since its end, because its effect was not known before.
     bytes_ago: usize,
 }
 
 impl Found {
     fn new(kind: Kind, name: String) -> Found {
-        Found { kind, name, detail: String::new(), effect: Effect::None, bytes_ago: 0 }
+        Found { kind, name, detail: String::new(), effect: Effect::None, request: None, bytes_ago: 0 }
     }
 }
 
@@ -222,9 +225,9 @@ fn decode(
 ) -> Result<(), Undecodable> {
     let watched = bytes.len();
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
-        for Found { kind, name, detail, effect, bytes_ago } in decoder.take(side, piece)? {
+        for Found { kind, name, detail, effect, request, bytes_ago } in decoder.take(side, piece)? {
             let position = Position { unread: bytes.len().saturating_add(bytes_ago).min(watched) };
-            report(Message { protocol: decoder.protocol(), kind, name, detail, effect }, position);
+            report(Message { protocol: decoder.protocol(), kind, name, detail, effect, request }, position);
         }
     }
     Ok(())
@@ -244,5 +247,12 @@ fn exchange(side: Side, number: usize) -> Message {
             (kind, name)
         }
     };
-    Message { protocol: UNKNOWN_PROTOCOL, kind, name, detail: String::new(), effect: Effect::None }
+    Message {
+        protocol: UNKNOWN_PROTOCOL,
+        kind,
+        name,
+        detail: String::new(),
+        effect: Effect::None,
+        request: None,
+    }
 }

@@ -87,8 +87,13 @@ impl Replies {
             }
         };
         self.current = Reply::default();
-        let (found, _) = pending.reply(shape)?;
-        Some(Found { effect: self.transaction.take_effect(), ..found })
+        let (found, awaited) = pending.reply(shape)?;
+        let write = if let Awaited::Result(query) = &awaited { query.write(0) } else { None };
+        Some(Found {
+            effect: self.transaction.take_effect(),
+            request: write.map(|write| write.digest),
+            ..found
+        })
     }
 
     /// Returns the shape of the reply if it is to be reported now.

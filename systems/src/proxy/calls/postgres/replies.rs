@@ -173,8 +173,9 @@ impl Replies {
 
     fn hold(&mut self, pending: &mut Pending<Awaited>) {
         let Reply { shape, write, .. } = std::mem::take(&mut self.current);
-        let Some((mut found, _)) = pending.reply(shape.unwrap_or(Shape::Empty)) else { return };
+        let Some((mut found, awaited)) = pending.reply(shape.unwrap_or(Shape::Empty)) else { return };
         found.effect = self.transaction.take_effect();
+        found.request = awaited.query.write(0).map(|write| write.digest);
         self.held.push(Held { found, end: self.received, write });
     }
 

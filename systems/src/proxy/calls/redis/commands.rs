@@ -104,6 +104,11 @@ impl Command {
         Some((name, Command { writing, script }))
     }
 
+    /// `None` unless it can write.
+    pub fn digest(&self) -> Option<u64> {
+        self.writing.map(|(_, digest)| digest)
+    }
+
     /// The commands in its script.
     pub fn detail(&self) -> Option<String> {
         Some(scripts::known(self.script.as_ref()?)?.commands)

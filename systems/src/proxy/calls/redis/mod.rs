@@ -161,7 +161,13 @@ impl Redis {
         match self.pending.reply(shape)? {
             (_, Awaited::Queueing) => None,
             (found, awaited) => {
-                Some(Found { detail: awaited.detail(), effect: awaited.effect(&found.name, value), ..found })
+                let request = if let Awaited::Result(command) = &awaited { command.digest() } else { None };
+                Some(Found {
+                    detail: awaited.detail(),
+                    effect: awaited.effect(&found.name, value),
+                    request,
+                    ..found
+                })
             }
         }
     }

@@ -5,9 +5,12 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Disabled;
+import org.junit.jupiter.api.MethodOrderer;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestMethodOrder;
 
 /** One test for each outcome that Elenchus must tell apart under JUnit. */
+@TestMethodOrder(MethodOrderer.MethodName.class)
 class ShopTest {
     @BeforeEach
     void open() {
