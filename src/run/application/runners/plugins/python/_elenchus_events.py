@@ -5,11 +5,9 @@ from __future__ import annotations
 import os
 import sys
 
-# Tests mock `os` and `json`, so the plugin keeps its own references. Importing `json` also takes 10 ms.
+# Tests mock `json`, and importing it takes 10 ms.
 from _json import encode_basestring_ascii
-from os import O_APPEND, O_CREAT, O_WRONLY, close, environ, getpid, write
-from os import open as open_file
-from os.path import normpath
+from os import O_APPEND, O_CREAT, O_WRONLY, environ
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,6 +34,16 @@ _FOREIGN = tuple(
 _paths: dict[str, str | None] = {}
 
 
+class _Real:
+    """Functions that tests mock. Globals would not do, because pyfakefs replaces those of every module."""
+
+    open = os.open
+    write = os.write
+    close = os.close
+    getpid = os.getpid
+    normpath = os.path.normpath
+
+
 def harmless(function: Callable[Parameters, Result]) -> Callable[Parameters, Result | None]:
     """Makes `function` return None if it fails, because the plugin must never change a test's result."""
 
@@ -51,7 +59,7 @@ def harmless(function: Callable[Parameters, Result]) -> Callable[Parameters, Res
 def project_path(filename: str) -> str | None:
     """Returns the path relative to the project's root, if the file is the project's own code."""
     if filename not in _paths:
-        path = normpath(filename)
+        path = _Real.normpath(filename)
         is_installed = "/site-packages/" in path or "/dist-packages/" in path or path.startswith(_FOREIGN)
         roots = [] if is_installed else [root for root in _ROOTS if path.startswith(root)]
         _paths[filename] = path[len(roots[0]) :] if roots else None
@@ -82,13 +90,13 @@ def _encode(value: object) -> str:
 
 @harmless
 def _emit(event: str, **fields: object) -> None:
-    line = _encode({"event": event, "pid": getpid(), **fields}) + "\n"
+    line = _encode({"event": event, "pid": _Real.getpid(), **fields}) + "\n"
     # A daemon closes all descriptors, so one that was kept open could come to mean another file.
-    descriptor = open_file(_EVENTS, O_WRONLY | O_APPEND | O_CREAT, 0o600)
+    descriptor = _Real.open(_EVENTS, O_WRONLY | O_APPEND | O_CREAT, 0o600)
     try:
-        write(descriptor, line.encode())
+        _Real.write(descriptor, line.encode())
     finally:
-        close(descriptor)
+        _Real.close(descriptor)
 
 
 @harmless
