@@ -107,6 +107,8 @@ def _chain_with_quotes(error: BaseException) -> list[Fields]:
     for quote, links in reversed(suite.earlier_errors):
         if quote in text and links[0] not in chain:
             chain += [link for link in links if link not in chain]
+    if suite.test is not None:
+        chain += [link for link in suite.thread_errors if link not in chain]
     return chain[:_MAX_CHAIN]
 
 
@@ -179,6 +181,15 @@ def _remember(error: BaseException) -> None:
 def note_phase(error: BaseException, phase: str) -> None:
     """Notes the phase of an error that the runner reports in a later phase."""
     vars(error)[_PHASE] = phase
+
+
+@harmless
+def note_thread_error(error: BaseException | None) -> None:
+    """Notes the error that ended a thread, which may explain a later failure of the current test."""
+    if isinstance(error, Exception) and suite.test is not None:
+        links = [_link(cause) for cause in _causes(error)]
+        suite.thread_errors += [link for link in links if link not in suite.thread_errors]
+        del suite.thread_errors[_MAX_CHAIN:]
 
 
 def note_socket_error(error: BaseException) -> None:

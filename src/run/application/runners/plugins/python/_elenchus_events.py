@@ -116,6 +116,8 @@ class Suite:
         self.test_class: type | None = None
         # Descriptions of the errors that were raised during the current test, with the text that quotes each.
         self.earlier_errors: list[tuple[str, list[Fields]]] = []
+        # Descriptions of the errors that ended a thread during the current test, and of their causes.
+        self.thread_errors: list[Fields] = []
         self._is_child_of_test = _INSIDE_TEST in environ
         self._selection = _read_selection()
         self._last_send: object = None
@@ -137,6 +139,7 @@ class Suite:
         self.test_class = test_class
         self.phase = None
         self.earlier_errors.clear()
+        self.thread_errors.clear()
         environ[_INSIDE_TEST] = "1"
         self.enter("setup")
 

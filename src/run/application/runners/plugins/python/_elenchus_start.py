@@ -8,12 +8,12 @@ from __future__ import annotations
 import sys
 from _frozen_importlib_external import ExtensionFileLoader
 
-from _elenchus_errors import describe, watch_raised_errors
+from _elenchus_errors import describe, note_thread_error, watch_raised_errors
 from _elenchus_events import harmless, suite
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from importlib.machinery import ModuleSpec
     from types import ModuleType, TracebackType
     from typing import Any
@@ -25,6 +25,7 @@ _OBSERVERS = {
     "ssl": ("_elenchus_sockets", "observe_ssl"),
     # Without its binary package, psycopg 3 calls libpq through ctypes.
     "psycopg.pq.pq_ctypes": ("_elenchus_native", "observe_driver"),
+    "threading": ("_elenchus_start", "observe_threading"),
     "unittest": ("_elenchus_unittest", "observe_unittest"),
     "unittest.async_case": ("_elenchus_unittest", "observe_async_case"),
     "django.test.testcases": ("_elenchus_unittest", "observe_django_cases"),
@@ -46,6 +47,22 @@ def start() -> None:
 def add_pytest_plugin(config: Any) -> None:
     # A child process would inherit PYTEST_PLUGINS, and fail if it had another PYTHONPATH.
     config.default_plugins += ("_elenchus_pytest",)
+
+
+def observe_threading(threading: Any) -> None:
+    # pytest replaces `threading.excepthook`, so this wraps the function through which a thread calls it.
+    make_invoker = threading._make_invoke_excepthook
+
+    def make_observing_invoker() -> Callable[[object], None]:
+        invoke = make_invoker()
+
+        def observe_and_invoke(thread: object) -> None:
+            note_thread_error(sys.exc_info()[1])
+            invoke(thread)
+
+        return observe_and_invoke
+
+    threading._make_invoke_excepthook = make_observing_invoker
 
 
 @harmless
