@@ -4,7 +4,7 @@
 
 const { stripVTControlCharacters } = require("node:util");
 const { framesInTrace } = require("./frames.cjs");
-const { earlierOfSameDriver, isFromSocket, quotedIn } = require("./socket-errors.cjs");
+const { earlierOfSameDriver, isFromSocket, latestSocketError, quotedIn } = require("./socket-errors.cjs");
 
 const MAX_CHAIN = 8;
 const MAX_MEMBERS = 16;
@@ -71,6 +71,34 @@ function linkOf(error) {
   };
 }
 
+/**
+ * Tells whether an assertion failed because it received another error than the one it expected.
+ * @param {Record<string, any>} error
+ */
+function isAboutWrongError(error) {
+  if (error.operator === "rejects" || error.operator === "throws") return error.actual !== undefined;
+  const message = messageOf(error);
+  if (/^(promise resolved "|Received (promise resolved|function did not throw))/m.test(message)) return false;
+  // Jest names the matcher in the message, and Vitest in the trace.
+  return /^expect\(\w*\)\.(rejects\.|toThrow)/.test(message) || String(error.stack).includes("__VITEST_REJECTS__");
+}
+
+/**
+ * Returns the error that an assertion merely passed on, because it expected no error at all.
+ * @param {unknown} error
+ * @returns {unknown}
+ */
+function passedOnBy(error) {
+  if (!isObject(error) || !typesOf(error).includes("AssertionError")) return undefined;
+  const message = messageOf(error);
+  let received;
+  if (["doesNotReject", "doesNotThrow", "ifError"].includes(error.operator)) received = error.actual;
+  else if (message.startsWith('promise rejected "')) received = error.cause;
+  // Jest keeps only the text.
+  else received = quotedIn(/^Received promise rejected instead of resolved\n(.*)/ms.exec(message)?.[1] ?? "");
+  return typeof received?.stack === "string" ? received : undefined;
+}
+
 /** @param {unknown} error */
 function causeOf(error) {
   if (!isObject(error)) return quotedIn(messageOf(error));
@@ -78,6 +106,7 @@ function causeOf(error) {
   // `assert.ifError`, `assert.doesNotReject` and `assert.rejects` keep the unwanted error here.
   if (typeof error.actual?.stack === "string") return error.actual;
   if (typeof error.errors?.[0]?.stack === "string") return error.errors[0];
+  if (isAboutWrongError(error)) return quotedIn(messageOf(error)) ?? latestSocketError();
   if (isFromSocket(error)) return undefined;
   // An error with a type or a code of its own, such as a duplicate key, needs no explanation.
   const isPlain = error.code === undefined && typesOf(error).join() === "Error";
@@ -106,6 +135,11 @@ function membersOf(error) {
   return error.errors.slice(0, MAX_MEMBERS);
 }
 
+/** @param {unknown} error */
+function stackOf(error) {
+  return isObject(error) && typeof error.stack === "string" ? stripVTControlCharacters(error.stack) : "";
+}
+
 /**
  * @param {unknown} thrown
  * @param {Phase} [phase]
@@ -113,12 +147,15 @@ function membersOf(error) {
  * @returns {Failure[]}
  */
 function failuresOf(thrown, phase, type) {
-  return membersOf(thrown).map((error) => {
-    const stack = isObject(error) && typeof error.stack === "string" ? stripVTControlCharacters(error.stack) : "";
+  return membersOf(thrown).map((member) => {
+    if (isObject(member)) described.add(member);
+    const error = passedOnBy(member) ?? member;
+    // An error from a socket has no place in the project, but the assertion that passed it on has one.
+    const stack = stackOf(framesInTrace(stackOf(error)).length > 0 ? error : member);
     const lines = stack.split("\n").filter((line) => !line.includes(__dirname));
     const chain = chainOf(error);
     const { types } = chain[0];
-    if (type && !types.includes(type)) types.unshift(type);
+    if (type && error === member && !types.includes(type)) types.unshift(type);
     const trace = lines.slice(0, MAX_TRACE_LINES).map((line) => line.slice(0, MAX_MESSAGE));
     return { phase, frames: framesInTrace(stack), trace: trace.join("\n") || undefined, chain };
   });

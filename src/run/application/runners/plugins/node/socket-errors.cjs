@@ -123,8 +123,21 @@ function earlierOfSameDriver(error) {
   return recent.find((earlier) => packageOf(earlier) === driver);
 }
 
+/** @returns {Error | undefined} */
+function latestSocketError() {
+  return recent[0];
+}
+
 function forgetCurrentTest() {
   recent.length = 0;
 }
 
-module.exports = { dispatchSocketFailure, earlierOfSameDriver, forgetCurrentTest, isFromSocket, quotedIn, realms };
+module.exports = {
+  dispatchSocketFailure,
+  earlierOfSameDriver,
+  forgetCurrentTest,
+  isFromSocket,
+  latestSocketError,
+  quotedIn,
+  realms,
+};
