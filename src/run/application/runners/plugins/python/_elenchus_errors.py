@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import sys
 from _thread import get_ident
+from _weakref import ref
 from errno import errorcode
 
 from _elenchus_events import harmless, places, project_path, stack, suite
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from types import CodeType, FrameType
+    from typing import Any
 
     from _elenchus_events import Fields
 
@@ -27,21 +29,45 @@ _MAX_TRACE_LINES = 40
 _MAX_EARLIER_ERRORS = 32
 # A shorter text could be part of another message by chance.
 _MIN_QUOTE = 8
-# The attributes that the plugin adds to an error.
-_FROM_SOCKET = "_elenchus_is_from_socket"
-_PHASE = "_elenchus_phase"
+_MAX_NOTES = 4096
+_PLAIN_TYPES = (str, bytes, int, bool, float, type(None))
 # Programs raise these all the time, for control flow.
 _ROUTINE = (LookupError, AttributeError, StopIteration, StopAsyncIteration, BlockingIOError, ValueError, TypeError)
 
 # For each thread whose last read found its socket closed: the functions that were reading.
 # None stands for an event loop, which reads on behalf of functions that are not on the stack.
 _readers: dict[int, set[CodeType] | None] = {}
+# What the plugin knows about recent errors, by the `id` of their token. An entry keeps its token alive.
+_notes: dict[int, tuple[object, Fields]] = {}
+
+
+def _token(error: BaseException) -> object:
+    """Returns an object that stands for `error`, but does not keep it alive."""
+    try:
+        # An object has only one reference without a callback.
+        return ref(error)
+    except TypeError:
+        # Built-in errors allow no weak reference.
+        return vars(error)
+
+
+@harmless
+def _note(error: BaseException, **facts: object) -> None:
+    token = _token(error)
+    _notes.setdefault(id(token), (token, {}))[1].update(facts)
+    if len(_notes) > _MAX_NOTES:
+        del _notes[next(iter(_notes))]
+
+
+def _noted(error: BaseException) -> Fields:
+    entry = _notes.get(id(_token(error)))
+    return entry[1] if entry else {}
 
 
 @harmless
 def describe(error: BaseException, phase: str | None) -> list[Fields]:
     """Returns the failure that `error` stands for, or one for each member if it is a group."""
-    phase = vars(error).get(_PHASE, phase)
+    phase = _noted(error).get("phase", phase)
     return [
         {"phase": phase, "frames": places(lines), "trace": _trace(member), "chain": _chain_with_quotes(member)}
         for member, lines in _members(error, [])
@@ -104,27 +130,47 @@ def _chain_with_quotes(error: BaseException) -> list[Fields]:
     causes = _causes(error)
     chain = [_link(cause) for cause in causes]
     text = "\n".join(_text(cause) or "" for cause in causes)
+    # Earlier errors were described in this way, which may give the same error another message.
+    known = [_link(cause, _text_of_arguments) for cause in causes]
     for quote, links in reversed(suite.earlier_errors):
-        if quote in text and links[0] not in chain:
-            chain += [link for link in links if link not in chain]
+        if quote in text and links[0] not in known:
+            chain += [link for link in links if link not in known]
+            known += links
     if suite.test is not None:
         chain += [link for link in suite.thread_errors if link not in chain]
     return chain[:_MAX_CHAIN]
 
 
-def _link(error: BaseException) -> Fields:
+def _link(error: BaseException, read: Callable[[BaseException], str | None] | None = None) -> Fields:
     kinds = [kind for kind in type(error).__mro__ if kind not in (BaseException, object)] or [BaseException]
     return {
         "types": [f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.") for kind in kinds],
-        "message": _plain(_text(error) or ""),
+        "message": _plain((read or _text)(error) or ""),
         "code": _code(error),
-        "is_from_socket": vars(error).get(_FROM_SOCKET),
+        "is_from_socket": _noted(error).get("is_from_socket"),
     }
 
 
 @harmless
 def _text(error: BaseException) -> str:
     return str(error)
+
+
+@harmless
+def _text_of_arguments(error: BaseException) -> str:
+    """Approximates `str(error)` without the user's code, which could query a database or call a mock."""
+    is_built_in = type(type(error).__str__) is type(BaseException.__str__)
+    files = (error.filename, error.filename2) if isinstance(error, OSError) else ()
+    if is_built_in and all(_is_plain(part) for part in (*error.args, *files)):
+        return str(error)
+    # A driver may wrap the error of its socket.
+    parts = [_text_of_arguments(part) if issubclass(type(part), OSError) else part for part in error.args]
+    return " ".join(part for part in parts if type(part) is str)
+
+
+def _is_plain(value: object) -> bool:
+    parts = (*value, *value.values()) if type(value) is dict else (value,)
+    return all(type(part) in _PLAIN_TYPES for part in parts)
 
 
 def _plain(text: str) -> str:
@@ -149,10 +195,27 @@ def _code(error: BaseException) -> str | None:
 
 
 def watch_raised_errors() -> None:
-    if sys.hexversion >= 0x030C0000:
+    if sys.hexversion >= 0x030C0000 and sys.monitoring.get_tool(MONITORING_ID) is None:
         sys.monitoring.use_tool_id(MONITORING_ID, "elenchus")
         sys.monitoring.register_callback(MONITORING_ID, sys.monitoring.events.RAISE, _on_raise)
         sys.monitoring.set_events(MONITORING_ID, sys.monitoring.events.RAISE)
+        _yield_id_on_request()
+
+
+def _yield_id_on_request() -> None:
+    """Stops monitoring if the program asks for the same id, which would otherwise be an error."""
+    monitoring: Any = sys.monitoring
+    claim = monitoring.use_tool_id
+
+    def use_tool_id(tool_id: int, name: str, /) -> None:
+        if tool_id == MONITORING_ID and monitoring.get_tool(tool_id) == "elenchus":
+            monitoring.set_events(tool_id, 0)
+            for event in (monitoring.events.RAISE, monitoring.events.CALL):
+                monitoring.register_callback(tool_id, event, None)
+            monitoring.free_tool_id(tool_id)
+        claim(tool_id, name)
+
+    monitoring.use_tool_id = use_tool_id
 
 
 def _on_raise(code: CodeType, _offset: int, error: BaseException) -> None:
@@ -165,14 +228,12 @@ def _on_raise(code: CodeType, _offset: int, error: BaseException) -> None:
 
 @harmless
 def _remember(error: BaseException) -> None:
-    # Printing other arguments could have an effect: a Django query set would query the database.
-    is_printable = all(isinstance(part, (str, bytes, int, dict, OSError, type(None))) for part in error.args)
-    if not isinstance(error, Exception) or isinstance(error, AssertionError) or not is_printable:
+    if not isinstance(error, Exception) or isinstance(error, AssertionError):
         return
     # The first line of the longest argument appears in both the `str` and the `repr` of an error.
-    texts = [part for part in error.args if isinstance(part, str)] or [str(error)]
+    texts = [part for part in error.args if type(part) is str] or [_text_of_arguments(error) or ""]
     quote = max(texts, key=len).partition("\n")[0]
-    entry = (quote, [_link(cause) for cause in _causes(error)])
+    entry = (quote, [_link(cause, _text_of_arguments) for cause in _causes(error)])
     if len(quote) >= _MIN_QUOTE and suite.earlier_errors[-1:] != [entry]:
         suite.earlier_errors.append(entry)
         del suite.earlier_errors[:-_MAX_EARLIER_ERRORS]
@@ -180,7 +241,7 @@ def _remember(error: BaseException) -> None:
 
 def note_phase(error: BaseException, phase: str) -> None:
     """Notes the phase of an error that the runner reports in a later phase."""
-    vars(error)[_PHASE] = phase
+    _note(error, phase=phase)
 
 
 @harmless
@@ -193,7 +254,7 @@ def note_thread_error(error: BaseException | None) -> None:
 
 
 def note_socket_error(error: BaseException) -> None:
-    vars(error)[_FROM_SOCKET] = True
+    _note(error, is_from_socket=True)
 
 
 def note_socket_in_use() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from _socket import SO_TYPE, SOCK_STREAM, SOL_SOCKET
+from functools import wraps
 
 from _elenchus_errors import note_socket_closed, note_socket_error, note_socket_in_use
 from _elenchus_events import harmless, suite
@@ -35,6 +36,7 @@ def _wrap(
 ) -> None:
     original = getattr(kind, name)
 
+    @wraps(original)
     def method(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
         if before is not None:
@@ -49,7 +51,6 @@ def _wrap(
             if_empty()
         return result
 
-    method.__name__ = name
     setattr(kind, name, method)
 
 

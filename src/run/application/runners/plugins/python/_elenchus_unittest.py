@@ -135,6 +135,11 @@ class _Observer:
     def __init__(self, result: Any) -> None:
         vars(self).update(elenchus_result=result, elenchus_failures=[], elenchus_is_skipped=False)
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> Any:
+        """Makes `isinstance` treat this as the runner's result."""
+        return self.elenchus_result.__class__
+
     def __setattr__(self, name: str, value: object) -> None:
         setattr(self.elenchus_result, name, value)
 
