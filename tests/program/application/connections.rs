@@ -75,7 +75,8 @@ fn another_server_of_the_same_kind_gets_no_request_unless_it_is_allowed() {
         let Some(project) = with_redis(user) else { return };
         let own = OwnServer::new();
         let address = format!("127.0.0.1:{}", own.port());
-        let flush = format!(r"printf '*1\r\n$7\r\nFLUSHDB\r\n' >/dev/tcp/127.0.0.1/{}; {PING}", own.port());
+        // Bash writes each line apart, and would die of SIGPIPE once the first has been stopped.
+        let flush = format!(r"(printf '*1\r\n$7\r\nFLUSHDB\r\n' >/dev/tcp/127.0.0.1/{}); {PING}", own.port());
         let key = format!("application.allow-servers={address}");
 
         project.with_script("hunt --system redis", &flush).expect(2, &[&key]);
