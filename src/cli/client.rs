@@ -247,9 +247,9 @@ impl CheckArgs {
 
 /// Whether a program with this name or path exists.
 fn which(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    match program.contains('/') {
-        true => std::path::Path::new(program).is_file(),
-        false => std::env::split_paths(&path).any(|folder| folder.join(program).is_file()),
+    if program.contains('/') {
+        std::path::Path::new(program).is_file()
+    } else {
+        crate::files::programs::in_path(program).is_some()
     }
 }

@@ -103,8 +103,7 @@ pub(super) fn instead_of_file(file: &Path, registry: &Registry) -> Option<String
 }
 
 fn is_program(name: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    !name.contains('/') && std::env::split_paths(&path).any(|directory| directory.join(name).is_file())
+    !name.contains('/') && crate::files::programs::in_path(name).is_some()
 }
 
 fn meant_command(typed: &str) -> Option<String> {

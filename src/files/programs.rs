@@ -15,8 +15,13 @@ pub(crate) fn locate(name: &str, folder: &Path) -> Option<PathBuf> {
     if name.contains('/') {
         return Some(expand_path(name, folder)).filter(|path| is_program(path));
     }
+    in_path(name)
+}
+
+/// The program that a shell would run for a name without a slash.
+pub(crate) fn in_path(name: impl AsRef<Path>) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).map(|folder| folder.join(name)).find(|path| is_program(path))
+    std::env::split_paths(&path).map(|folder| folder.join(&name)).find(|path| is_program(path))
 }
 
 pub(crate) fn is_program(path: &Path) -> bool {

@@ -303,9 +303,9 @@ impl TestArgs {
 
 /// The absolute path of a program. A name that is no file here is searched in `PATH`.
 fn program(given: &Path) -> Result<PathBuf, String> {
-    let directories = std::env::var_os("PATH").filter(|_| !given.exists() && given.components().count() == 1);
-    let mut found = directories.iter().flat_map(std::env::split_paths).map(|directory| directory.join(given));
-    let path = std::path::absolute(found.find(|path| path.is_file()).unwrap_or_else(|| given.into()));
+    let is_bare_name = !given.exists() && given.components().count() == 1;
+    let found = if is_bare_name { crate::files::programs::in_path(given) } else { None };
+    let path = std::path::absolute(found.unwrap_or_else(|| given.into()));
     let path = path.map_err(|error| error.to_string())?;
     match path.metadata() {
         Err(error) => Err(format!("{error}; build the program, or correct the path")),

@@ -2,6 +2,7 @@
 //!
 //! The binary embeds only the plugin's sources. They need Java 25; with an older JDK there is no plugin.
 
+use crate::files::programs::in_path;
 use crate::programs::cache;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -34,7 +35,7 @@ pub(super) fn options(plugins: &Path) -> Option<String> {
 fn jdk_programs() -> Option<PathBuf> {
     let javac = match env::var_os("JAVA_HOME") {
         Some(home) if !home.is_empty() => Path::new(&home).join("bin/javac"),
-        _ => env::split_paths(&env::var_os("PATH")?).map(|bin| bin.join("javac")).find(|it| it.is_file())?,
+        _ => in_path("javac")?,
     };
     Some(javac.canonicalize().ok()?.parent()?.to_owned())
 }
