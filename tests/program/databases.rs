@@ -47,6 +47,10 @@ fn run_and_keep(
         skip(needed, &format!("{file} is not there"));
         return None;
     }
+    // Debian's `mariadb-server-core` has the program, but neither its user nor its other tools.
+    if needed == MARIADB.0 {
+        crate::systems::binary("mysql")?;
+    }
     let (_turn, store) = (turn(), Store::new(needed));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(campaign);
     for entry in std::fs::read_dir(path.parent().expect("a folder")).expect("the example") {
