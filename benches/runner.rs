@@ -3,9 +3,9 @@
 //! `cargo bench --bench runner`: 20 clients with one map in memory, five runs, the median. The target is
 //! 200,000 completed operations a second on two cores.
 
-use elenchus::campaign::Campaign;
 use elenchus::plan::CampaignPlan;
 use elenchus::run::TestbedChoice;
+use elenchus::settings::Campaign;
 use elenchus::store::file;
 use std::time::Duration;
 

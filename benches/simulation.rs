@@ -3,10 +3,10 @@
 //! `cargo bench --bench simulation`: each protocol with its default nodes and workload, a minute each, five
 //! seeds, the median.
 
-use elenchus::campaign::Campaign;
 use elenchus::plan::CampaignPlan;
 use elenchus::registry::Registry;
 use elenchus::run::TestbedChoice;
+use elenchus::settings::Campaign;
 use elenchus_reference::protocols;
 use std::time::Instant;
 

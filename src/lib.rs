@@ -37,34 +37,14 @@ pub mod plan;
 mod preflight;
 mod programs;
 pub mod registry;
-mod released;
-mod reproduce;
+#[doc(hidden)]
+pub mod reproduce;
 #[doc(hidden)]
 pub mod run;
 #[doc(hidden)]
 pub mod settings;
 #[doc(hidden)]
 pub mod store;
-
-// The paths that these modules had in a release.
-#[doc(hidden)]
-pub use {
-    check::report,
-    elenchus_host::{agent, local},
-    plan::{hosts, planner},
-    preflight::doctor,
-    reproduce::shrink,
-    run::sim,
-    settings as campaign,
-    store::{results, search},
-};
-
-/// The old path of `elenchus_host::ssh`.
-#[doc(hidden)]
-pub mod ssh {
-    pub use crate::plan::hosts::accesses;
-    pub use elenchus_host::ssh::*;
-}
 
 use std::process::ExitCode;
 

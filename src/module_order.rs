@@ -16,17 +16,11 @@ const ORDER: [&[&str]; 13] = [
     &["store"],
     &["reproduce"],
     &["campaigns"],
-    &["cli", "released", "lib", "main", "module_order", "output_rules"],
+    &["cli", "lib", "main", "module_order", "output_rules"],
 ];
 
-/// The imports that the released API fixes: old items under their old paths, and `ErasedWorkload` and `Site`,
-/// through which a registered workload or system takes part in a run.
-const RELEASED: [(&str, &str); 4] = [
-    ("plan", "released"),
-    ("registry", "released"),
-    ("registry", "run::workload"),
-    ("registry", "run::site"),
-];
+/// `ErasedWorkload` and `Site`, through which a registered workload or system takes part in a run.
+const EXCEPTIONS: [(&str, &str); 2] = [("registry", "run::workload"), ("registry", "run::site")];
 
 fn rank(module: &str) -> Option<usize> {
     ORDER.iter().position(|names| names.contains(&module))
@@ -42,7 +36,7 @@ fn violations(path: &str, text: &str) -> Vec<String> {
     let is_allowed = |import: &str| {
         let name = import.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default();
         rank(name).is_some_and(|rank| rank <= own)
-            || RELEASED.iter().any(|(from, to)| *from == module && import.starts_with(to))
+            || EXCEPTIONS.iter().any(|(from, to)| *from == module && import.starts_with(to))
     };
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));

@@ -9,15 +9,11 @@
 
 mod workloads;
 
-#[allow(deprecated)]
-pub use crate::released::{MakeWorkload, WorkloadContext};
 pub use crate::run::site::{MakeSystem, Site};
 pub use crate::run::workload::{ErasedWorkload, erase};
 pub use elenchus_workloads::{Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
 pub use workloads::WorkloadEntry;
 
-#[allow(deprecated)]
-use crate::plan::support::TestbedKind;
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::{self, Campaign, Impossible};
 use elenchus_core::client::Capability;
@@ -35,9 +31,8 @@ pub struct SystemEntry {
     pub name: &'static str,
     /// One line about it.
     pub about: &'static str,
-    /// Where its nodes run, unless a description says otherwise; [`TrialSpec::testbed`] is exact.
-    #[allow(deprecated)]
-    pub testbed: Option<fn() -> TestbedKind>,
+    /// Whether it has nodes, and so can have faults.
+    pub has_nodes: bool,
     /// What its clients offer. For a described system the description says it.
     pub offers: &'static [Capability],
     /// Operations a second, unless the campaign says otherwise; 0 is as fast as it goes.
@@ -90,7 +85,7 @@ impl Registry {
         self
     }
 
-    /// Makes it the one registry of a program: its names win, and it gains what was added with the released
+    /// Makes it the one registry of a program: its names win, and it gains what was added with
     /// [`protocols::install`] and [`client::install`].
     pub(crate) fn into_main(mut self) -> Registry {
         protocols::install(self.protocols);
@@ -144,7 +139,6 @@ impl Registry {
     /// clients can do.
     ///
     /// For `--system` and the key `system`, it shadows a built-in or earlier system of its name.
-    #[allow(deprecated)]
     pub fn system(
         mut self,
         name: &'static str,
@@ -155,7 +149,7 @@ impl Registry {
     ) -> Registry {
         self.systems.retain(|entry| entry.name != name);
         self.makers.retain(|(known, _)| *known != name);
-        self.systems.push(SystemEntry { name, about, testbed: Some(TestbedKind::local), offers, rate });
+        self.systems.push(SystemEntry { name, about, has_nodes: true, offers, rate });
         self.makers.push((name, make));
         self
     }
@@ -242,40 +236,39 @@ fn core_system(name: &str) -> Option<&'static SystemEntry> {
 }
 
 /// The systems of Elenchus itself, the default first.
-#[allow(deprecated)]
 const SYSTEMS: &[SystemEntry] = &[
     SystemEntry {
         name: "bundled",
         about: "the bundled key-value store, one process per node; `--protocol` selects its protocol",
-        testbed: Some(|| TestbedKind::Bundled),
+        has_nodes: true,
         offers: bundled::connector::CAPABILITIES,
         rate: 2000.0,
     },
     SystemEntry {
         name: SIMULATED,
         about: "the same store in simulated time: a seed reproduces a trial byte for byte",
-        testbed: Some(|| TestbedKind::Simulation),
+        has_nodes: true,
         offers: simulated::CAPABILITIES,
         rate: 100.0,
     },
     SystemEntry {
         name: DESCRIBED,
         about: "your cluster, described by `[cluster]` in a campaign file: local, on SSH hosts or external",
-        testbed: Some(TestbedKind::local),
+        has_nodes: true,
         offers: &[],
         rate: 200.0,
     },
     SystemEntry {
         name: "memory",
         about: "an in-process linearizable map, without nodes or faults",
-        testbed: None,
+        has_nodes: false,
         offers: memory::CAPABILITIES,
         rate: 10_000.0,
     },
     SystemEntry {
         name: settings::maelstrom::SYSTEM,
         about: "nodes that speak Maelstrom's protocol; run them with `elenchus maelstrom test`",
-        testbed: Some(TestbedKind::local),
+        has_nodes: true,
         offers: &[],
         rate: 5.0,
     },

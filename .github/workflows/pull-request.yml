@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # The API check needs the latest release.
+          # .ci/released needs the latest release.
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v3

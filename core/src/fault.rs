@@ -2,8 +2,6 @@
 
 use crate::process::NodeId;
 #[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::released::fault::{Ailment, Harm, Manner, Skew, Trouble};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -76,8 +76,6 @@ pub mod random;
 #[doc(hidden)]
 pub mod registered;
 #[doc(hidden)]
-pub mod released;
-#[doc(hidden)]
 pub mod rows;
 #[doc(hidden)]
 pub mod sorting;

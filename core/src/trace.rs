@@ -12,8 +12,6 @@
 pub mod json;
 
 #[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::released::trace::Letter;
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;

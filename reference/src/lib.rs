@@ -22,7 +22,6 @@ pub mod protocol;
 pub mod protocols;
 pub mod quorum;
 pub mod raft;
-mod released;
 pub mod replica;
 pub mod session;
 pub mod sim;

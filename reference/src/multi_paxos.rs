@@ -30,8 +30,6 @@ use leader::{Leader, Preparation};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-#[allow(deprecated)]
-pub use crate::released::multi_paxos::Mistake;
 pub use registration::PROTOCOL;
 
 /// The position of a value in the log, from 1.

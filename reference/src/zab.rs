@@ -32,8 +32,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
-#[allow(deprecated)]
-pub use crate::released::zab::Mistake;
 pub use registration::PROTOCOL;
 
 /// The number of an epoch: of a primary.

@@ -1,9 +1,7 @@
 //! The arguments that name an application: its command after `--`, and its workers.
 
 use super::PlanArgs;
-use crate::files::programs::is_program;
 use clap::Args;
-use std::path::Path;
 
 /// The application of `test`, `hunt`, `plan` and `up`.
 #[derive(Clone, Debug, Args)]
@@ -19,12 +17,6 @@ pub(super) struct ApplicationArgs {
 impl ApplicationArgs {
     /// Adds the application to the arguments of a trial.
     pub fn move_into(&mut self, plan: &mut PlanArgs) {
-        // Earlier releases took the word after `--` for the campaign file.
-        if let ([word], None) = (&self.command[..], &plan.file)
-            && (word.ends_with(".toml") || Path::new(word).is_file() && !is_program(Path::new(word)))
-        {
-            plan.file = self.command.pop().map(Into::into);
-        }
         plan.selection.command = std::mem::take(&mut self.command);
         plan.selection.workers = std::mem::take(&mut self.worker);
     }

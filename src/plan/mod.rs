@@ -37,9 +37,6 @@ pub(crate) use testbed::TESTBED_FILES;
 pub use testbed::Testbed;
 use workload_options::StoredOptions;
 
-#[allow(deprecated)]
-pub use crate::released::{Plan, TrialPlan, drawn_from};
-
 use crate::plan::script::Script;
 use crate::programs::Program;
 use crate::settings::application::Application;

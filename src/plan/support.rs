@@ -5,9 +5,6 @@
 //! the machine is probed, which changes nothing. `all` leaves out impossible faults; a fault that the user names is
 //! refused with the reason.
 
-#[allow(deprecated)]
-pub use crate::released::support::{TestbedKind, available, by_proxy, possible, probe};
-
 use super::Testbed;
 use elenchus_core::fault::PacketFault;
 use elenchus_host::local::proxy;

@@ -2,7 +2,6 @@
 
 use super::{ErasedWorkload, Registry, erase};
 use crate::plan::TrialSpec;
-use crate::released::ReleasedWorkload;
 use elenchus_core::workload::Workload;
 use elenchus_workloads::custom::Custom;
 use elenchus_workloads::{KindList, WorkloadInfo, WorkloadKind, WorkloadSetup};
@@ -17,7 +16,7 @@ pub struct WorkloadEntry {
     /// One line about it.
     pub about: &'static str,
     pub(super) info: WorkloadInfo,
-    make: Make,
+    kind: &'static dyn AnyKind,
     is_built_in: bool,
 }
 
@@ -35,34 +34,18 @@ impl WorkloadEntry {
 
     fn of<W: Workload>(kind: &'static WorkloadKind<W>) -> WorkloadEntry {
         let info = kind.info();
-        WorkloadEntry { name: info.name, about: info.about, info, make: Make::Kind(kind), is_built_in: false }
-    }
-
-    pub(crate) fn released(name: &'static str, about: &'static str, make: ReleasedWorkload) -> WorkloadEntry {
-        WorkloadEntry {
-            name,
-            about,
-            info: WorkloadInfo::new(name, about),
-            make: Make::Released(make),
-            is_built_in: false,
-        }
-    }
-}
-
-#[derive(Clone, Copy)]
-enum Make {
-    Kind(&'static dyn AnyKind),
-    Released(ReleasedWorkload),
-}
-
-impl fmt::Debug for Make {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Make")
+        WorkloadEntry { name: info.name, about: info.about, info, kind, is_built_in: false }
     }
 }
 
 trait AnyKind: Sync + RefUnwindSafe {
     fn erased(&self, setup: &WorkloadSetup<'_>) -> Box<dyn ErasedWorkload>;
+}
+
+impl fmt::Debug for dyn AnyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WorkloadKind")
+    }
 }
 
 impl<W: Workload> AnyKind for WorkloadKind<W> {
@@ -94,11 +77,8 @@ impl Registry {
     ///
     /// # Panics
     /// When such a workload was added before.
-    pub fn with_workload<W: Workload>(self, kind: &'static WorkloadKind<W>) -> Registry {
-        self.with_entry(WorkloadEntry::of(kind))
-    }
-
-    pub(crate) fn with_entry(mut self, entry: WorkloadEntry) -> Registry {
+    pub fn with_workload<W: Workload>(mut self, kind: &'static WorkloadKind<W>) -> Registry {
+        let entry = WorkloadEntry::of(kind);
         self.workloads.retain(|known| {
             let Some(clash) = known.clash_with(&entry) else { return true };
             assert!(known.is_built_in, "{clash} is registered twice");
@@ -160,9 +140,6 @@ impl Registry {
         if !plan.exercised {
             setup.as_released(&entry.info);
         }
-        Some(match entry.make {
-            Make::Kind(kind) => kind.erased(&setup),
-            Make::Released(workload) => workload.make(plan, &offered, prefix),
-        })
+        Some(entry.kind.erased(&setup))
     }
 }

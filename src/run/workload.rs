@@ -3,8 +3,6 @@
 use super::any_workload::{AnyWorkload, Untyped};
 use super::probe::SentWrites;
 use super::{Failed, ScriptRun, TestbedChoice};
-#[allow(deprecated)]
-use crate::plan::TrialPlan;
 use crate::plan::TrialSpec;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::Capability;
@@ -16,46 +14,18 @@ use std::time::Instant;
 /// A workload whose operation types are hidden.
 pub trait ErasedWorkload {
     /// Runs a trial and leaves its files in `folder`.
-    #[allow(deprecated)]
     fn run_trial(
         &self,
         plan: &TrialSpec,
         prefix: &str,
         testbed: TestbedChoice,
         folder: &Path,
-    ) -> Result<(), Failed> {
-        self.run(&plan.clone().into(), prefix, testbed, folder)
-    }
+    ) -> Result<(), Failed>;
 
     /// Runs the plan's script in memory.
-    #[allow(deprecated)]
     fn run_trial_script(
         &self,
         plan: &TrialSpec,
-        enough: Option<&str>,
-        deadline: Option<Instant>,
-        with_lines: bool,
-    ) -> Result<ScriptRun, Failed> {
-        self.run_script(&plan.clone().into(), enough, deadline, with_lines)
-    }
-
-    /// The predecessor of [`ErasedWorkload::run_trial`].
-    #[deprecated(note = "use `run_trial`")]
-    #[allow(deprecated)]
-    fn run(
-        &self,
-        plan: &TrialPlan,
-        prefix: &str,
-        testbed: TestbedChoice,
-        folder: &Path,
-    ) -> Result<(), Failed>;
-
-    /// The predecessor of [`ErasedWorkload::run_trial_script`].
-    #[deprecated(note = "use `run_trial_script`")]
-    #[allow(deprecated)]
-    fn run_script(
-        &self,
-        plan: &TrialPlan,
         enough: Option<&str>,
         deadline: Option<Instant>,
         with_lines: bool,
@@ -104,28 +74,6 @@ impl ErasedWorkload for Erased {
         with_lines: bool,
     ) -> Result<ScriptRun, Failed> {
         super::run_script(&self.0, plan, enough, deadline, with_lines)
-    }
-
-    #[allow(deprecated)]
-    fn run(
-        &self,
-        plan: &TrialPlan,
-        prefix: &str,
-        testbed: TestbedChoice,
-        folder: &Path,
-    ) -> Result<(), Failed> {
-        self.run_trial(&plan.clone().into(), prefix, testbed, folder)
-    }
-
-    #[allow(deprecated)]
-    fn run_script(
-        &self,
-        plan: &TrialPlan,
-        enough: Option<&str>,
-        deadline: Option<Instant>,
-        with_lines: bool,
-    ) -> Result<ScriptRun, Failed> {
-        self.run_trial_script(&plan.clone().into(), enough, deadline, with_lines)
     }
 
     fn needs(&self) -> &'static [Capability] {

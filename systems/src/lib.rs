@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`described`] | the user's own system, as a campaign file describes it |
 //! | [`described::client`] | how to add a client kind |
-//! | [`etcd`], [`http_client`], [`exec`] | the etcd client, the HTTP client and client programs |
+//! | [`etcd`], `http_client`, [`exec`] | the etcd client, the HTTP client and client programs |
 //! | `consul` | the Consul client |
 //! | `zookeeper` | the ZooKeeper client |
 //! | [`sql`] | the SQL clients |
@@ -33,13 +33,12 @@ pub mod described;
 pub mod etcd;
 pub mod exec;
 pub mod http;
-pub mod http_client;
+mod http_client;
 mod lease;
 pub mod memory;
 #[doc(hidden)]
 pub mod proxy;
 mod redis;
-mod released;
 mod s3;
 mod scalar;
 #[cfg(unix)]

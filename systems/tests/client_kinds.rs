@@ -77,11 +77,3 @@ fn the_error_of_a_connector_names_the_client() {
     let error = DescribedSystem::from_description(described(), Vec::new()).err();
     assert_eq!(error.as_deref(), Some("cluster.client: there is no region north"));
 }
-
-#[test]
-#[allow(deprecated)]
-fn a_released_description_has_its_capabilities_and_cannot_be_run() {
-    let old = elenchus_systems::described::description::Description::from(described());
-    assert_eq!(old.client.capabilities(), [Capability::Watch]);
-    assert_eq!(old.check().expect_err("it has no command").key, "client.command");
-}

@@ -4,9 +4,9 @@
 //! checked if its cell is a TOML value in backticks.
 
 use crate::common::{elenchus, text};
-use elenchus::campaign::Campaign;
 use elenchus::plan::CampaignPlan;
 use elenchus::registry::Registry;
+use elenchus::settings::Campaign;
 use elenchus_nemeses::FaultKind;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

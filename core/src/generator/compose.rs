@@ -55,16 +55,6 @@ pub trait Compose: Sized {
         on_slots(slots, self)
     }
 
-    /// Until one of its operations ends ok.
-    fn until_ok(self) -> UntilOk<Self> {
-        until_ok(self)
-    }
-
-    /// Until more than `count` processes have been visible.
-    fn process_limit(self, count: usize) -> ProcessLimit<Self> {
-        process_limit(count, self)
-    }
-
     /// The same generator, boxed.
     fn boxed<O, R>(self) -> Boxed<O, R>
     where

@@ -172,28 +172,6 @@ mod tests {
     }
 
     #[test]
-    fn the_processes_of_a_key_can_be_limited() {
-        let run = in_doubt(2, concurrent(2, 3, |key| repeat(key).process_limit(4)));
-        assert_eq!(
-            run.iter().map(|line| (line.0, line.2)).collect::<Vec<_>>(),
-            [
-                (0, 0),
-                (0, 0),
-                (10, 0),
-                (10, 0),
-                (20, 1),
-                (20, 1),
-                (30, 1),
-                (30, 1),
-                (40, 2),
-                (40, 2),
-                (50, 2),
-                (50, 2)
-            ]
-        );
-    }
-
-    #[test]
     fn generators_of_keys_without_operations_end() {
         assert_eq!(quick(2, sequential(u64::MAX, |_| repeat("a").limit(0))), []);
         assert_eq!(quick(2, concurrent(1, u64::MAX, |_| repeat("a").limit(0))), []);

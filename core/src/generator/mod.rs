@@ -13,12 +13,12 @@
 //! |---|---|
 //! | [`once()`], [`repeat()`], [`from_fn`], [`from_iter`] | operations |
 //! | [`log()`], [`sleep()`] | other actions |
-//! | [`limit()`], [`process_limit()`], [`time_limit()`], [`until_ok()`] | end earlier |
+//! | [`limit()`], [`time_limit()`] | end earlier |
 //! | [`stagger()`], [`delay()`], [`synchronize()`] | wait |
 //! | [`sequence()`], [`phases()`], [`cycle()`] | one after the other |
-//! | [`any()`], [`mix()`], [`weighted_mix`], [`flip_flop()`] | side by side on the same slots |
+//! | [`any()`], [`mix()`], [`weighted_mix`] | side by side on the same slots |
 //! | [`clients`], [`nemesis`], [`on_slots`], [`reserve()`] | on some slots only |
-//! | [`each_slot`], [`each_process`] | a separate generator for each |
+//! | [`each_slot`] | a separate generator for each slot |
 //! | [`independent`] | many objects, one after the other or groups of slots at once |
 //! | [`simulate`] | runs a generator in a test |
 //!
@@ -31,14 +31,12 @@ mod cues;
 mod cycle;
 mod delay;
 mod each;
-mod flip_flop;
 mod function;
 pub mod independent;
 mod limit;
 mod log;
 mod mix;
 mod once;
-mod process_limit;
 mod repeat;
 mod reserve;
 mod scope;
@@ -52,7 +50,6 @@ mod synchronize;
 mod testing;
 mod time_limit;
 mod turns;
-mod until_ok;
 
 pub use any::{Any, any};
 pub use compose::{Boxed, Compose};
@@ -61,14 +58,12 @@ pub use context::Context;
 pub use cues::{Cues, OptionalRequest};
 pub use cycle::{Cycle, cycle};
 pub use delay::{Delay, delay};
-pub use each::{EachProcess, EachSlot, each_process, each_slot};
-pub use flip_flop::{FlipFlop, flip_flop};
+pub use each::{EachSlot, each_slot};
 pub use function::{FromFn, FromIter, from_fn, from_iter};
 pub use limit::{Limit, limit};
 pub use log::{Log, log};
 pub use mix::{Mix, mix, weighted_mix};
 pub use once::{Once, once};
-pub use process_limit::{ProcessLimit, process_limit};
 pub use repeat::{Repeat, repeat};
 pub use reserve::{Reserve, reserve};
 pub use scope::{Scope, clients, nemesis, on_slots};
@@ -78,7 +73,6 @@ pub use slots::SlotSet;
 pub use stagger::{Stagger, stagger};
 pub use synchronize::{Synchronize, synchronize};
 pub use time_limit::{TimeLimit, time_limit};
-pub use until_ok::{UntilOk, until_ok};
 
 use crate::fault::{Fault, FaultId, Proof};
 use crate::outcome::{Cause, Outcome};

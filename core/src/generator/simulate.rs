@@ -274,7 +274,7 @@ mod tests {
     fn calling_a_generator_is_cheap() {
         let seed = crate::random::Seed(1);
         let members = vec![(3, repeat("a").boxed::<&str, ()>()), (1, repeat("b").boxed())];
-        let load = independent::concurrent(5, u64::MAX, |_| repeat("c").process_limit(20).limit(100));
+        let load = independent::concurrent(5, u64::MAX, |_| repeat("c").limit(100));
         let both = any(vec![weighted_mix(seed, members).on_slots(SlotSet::first(5)).boxed(), load.boxed()]);
         let run = simulate(&mut both.clients(), &mut Imperfect::new(ns(10)), Context::new(20), 40_000);
         assert_eq!(run.end, End::Capped);

@@ -92,19 +92,16 @@ fn events_reach_the_children_of_every_combinator() {
     type Wrap = fn(Boxed<&'static str, ()>) -> Boxed<&'static str, ()>;
     let wraps: Vec<(&str, Wrap)> = vec![
         ("limit", |g| g.limit(9).boxed()),
-        ("process_limit", |g| g.process_limit(9).boxed()),
         ("time_limit", |g| g.time_limit(ns(99)).boxed()),
         ("stagger", |g| g.stagger(ns(1), crate::random::Seed(0)).boxed()),
         ("delay", |g| g.delay(ns(1)).boxed()),
         ("synchronize", |g| g.synchronize().boxed()),
         ("clients", |g| g.clients().boxed()),
         ("on_slots", |g| g.on_slots(SlotSet::first(1)).boxed()),
-        ("until_ok", |g| g.until_ok().boxed()),
         ("sequence", |g| sequence(vec![g]).boxed()),
         ("phases", |g| phases(vec![g]).boxed()),
         ("any", |g| any(vec![g]).boxed()),
         ("mix", |g| mix(crate::random::Seed(0), vec![g]).boxed()),
-        ("flip_flop", |g| flip_flop(vec![g]).boxed()),
         ("reserve", |g| reserve(vec![(1, g)], repeat("x").limit(0).boxed()).boxed()),
         ("default of reserve", |g| reserve(vec![], g).boxed()),
         ("cycle", |g| {
@@ -114,10 +111,6 @@ fn events_reach_the_children_of_every_combinator() {
         ("each_slot", |g| {
             let mut g = Some(g);
             each_slot(move |_| g.take().expect("made once")).boxed()
-        }),
-        ("each_process", |g| {
-            let mut g = Some(g);
-            each_process(move |_| g.take().expect("made once")).boxed()
         }),
         ("sequential", |g| {
             let mut g = Some(g);

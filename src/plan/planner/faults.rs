@@ -228,7 +228,7 @@ pub(super) fn check_kind(
             .map(drop)
             .map_err(|why| format!("`{fault}` is not possible on the system `{name}`: {why}"));
     }
-    if system.testbed.is_none() {
+    if !system.has_nodes {
         return Err(format!("the system `{name}` has no nodes, so `{fault}` is not possible"));
     }
     let leases = campaign.simulation.is_some_and(|simulation| simulation.reads == Reads::Lease);

@@ -34,9 +34,6 @@ mod session;
 mod unavailable;
 mod writes;
 
-#[allow(deprecated)]
-pub use crate::released::Finding;
-
 #[doc(hidden)]
 pub use custom::{Calls, CustomWorkload, Fit};
 

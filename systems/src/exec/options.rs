@@ -40,22 +40,6 @@ pub(crate) struct ExecOptions {
     pub database: Option<String>,
 }
 
-impl ExecOptions {
-    /// The options without a self-test or a login.
-    pub fn new(command: Vec<String>, capabilities: Vec<Offered>, start_timeout: Span) -> ExecOptions {
-        let self_test = Vec::new();
-        ExecOptions {
-            command,
-            capabilities: capabilities.into_iter().map(Declared::Standard).collect(),
-            start_timeout,
-            self_test,
-            user: None,
-            password: None,
-            database: None,
-        }
-    }
-}
-
 /// The arguments that pass a client's login and TLS keys to its program.
 pub(crate) fn login_arguments(client: &ClientSpec) -> Vec<String> {
     let Some(options) = client.options::<ExecOptions>() else { return Vec::new() };
@@ -199,7 +183,7 @@ pub(crate) enum Declared {
 }
 
 impl Declared {
-    pub fn standard(&self) -> Option<Offered> {
+    fn standard(&self) -> Option<Offered> {
         if let Declared::Standard(offered) = self { Some(*offered) } else { None }
     }
 }
@@ -237,11 +221,7 @@ fn default_declared() -> Vec<Declared> {
     vec![Declared::Standard(Offered::Kv)]
 }
 
-pub(crate) fn default_capabilities() -> Vec<Offered> {
-    vec![Offered::Kv]
-}
-
-pub(crate) fn default_start_timeout() -> Span {
+fn default_start_timeout() -> Span {
     Span(START_LIMIT)
 }
 

@@ -17,8 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-pub use super::released::{Exchange, HttpDescription};
-
 pub(crate) const KIND: ClientKind =
     ClientKind::new::<HttpOptions>("http", "HTTP requests defined in the campaign").requiring("…").with_tls();
 
@@ -107,17 +105,6 @@ pub(crate) struct Operation {
     pub version_absent: Option<String>,
 }
 
-/// A condition on a JSON answer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Condition {
-    /// A pointer (RFC 6901) to a value; empty: the whole answer.
-    pub at: String,
-    /// The expected value as text; without it, any value is accepted.
-    #[serde(default)]
-    pub is: Option<String>,
-}
-
 fn ok() -> Vec<u16> {
     vec![200]
 }
@@ -182,19 +169,11 @@ impl ClientOptions for HttpOptions {
     }
 
     fn secrets(&self) -> Vec<(String, &Secret)> {
-        secrets(&self.headers)
+        self.headers.iter().map(|(name, secret)| (format!("headers.{name}"), secret)).collect()
     }
 }
 
 impl HttpOptions {
-    /// Whether a request has headers or conditions that the releases lack, without which a cas could be unconditional.
-    pub(crate) fn has_later_keys(&self) -> bool {
-        self.exchanges().any(|(_, exchange)| {
-            let conditions = [&exchange.ok_when, &exchange.refused_when, &exchange.absent_when];
-            !exchange.headers.is_empty() || conditions.into_iter().flatten().any(|when| !when.is_released())
-        })
-    }
-
     fn exchanges(&self) -> impl Iterator<Item = (&'static str, &Operation)> {
         let all = [
             ("get", &self.get),
@@ -206,11 +185,6 @@ impl HttpOptions {
         ];
         all.into_iter().filter_map(|(name, exchange)| Some((name, exchange.as_ref()?)))
     }
-}
-
-/// The values of headers, each with its key.
-pub(crate) fn secrets(headers: &BTreeMap<String, Secret>) -> Vec<(String, &Secret)> {
-    headers.iter().map(|(name, secret)| (format!("headers.{name}"), secret)).collect()
 }
 
 /// The key that is wrong, and why.

@@ -5,17 +5,15 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`description`] | the keys of the file |
+//! | `description` | the keys of the file |
 //! | `placeholder` | texts with placeholders, and their encodings |
 //! | `answer` | the meaning of an answer |
 //! | `not_done` | failures that are recognised by their body |
-//! | `released` | the public, frozen form of the description |
 
 mod answer;
-pub mod description;
+pub(crate) mod description;
 mod not_done;
 mod placeholder;
-mod released;
 mod when;
 
 pub(crate) use placeholder::percent;
@@ -26,7 +24,7 @@ use crate::http::session::{Reply, Session};
 use crate::http::{Message, RequestError};
 use crate::proxy::Endpoint;
 use answer::Meaning;
-use description::{HttpDescription, HttpOptions, Operation, Templates};
+use description::{HttpOptions, Operation, Templates};
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
@@ -36,7 +34,7 @@ use placeholder::Variable;
 use std::rc::Rc;
 
 /// Opens clients of a described store.
-pub struct HttpConnector {
+struct HttpConnector {
     description: Rc<HttpOptions>,
     capabilities: Vec<Capability>,
     nodes: Vec<Rc<Node>>,
@@ -52,19 +50,7 @@ struct Node {
 }
 
 impl HttpConnector {
-    /// A connector to these nodes, with a checked description. `fill` replaces the placeholders for a node's
-    /// values.
-    pub fn new(
-        description: HttpDescription,
-        nodes: &[NodeId],
-        fill: impl Fn(usize, &str) -> String,
-    ) -> HttpConnector {
-        let direct =
-            |(me, name): (usize, &NodeId)| (name.clone(), Endpoint::direct(fill(me, &description.address)));
-        let nodes = nodes.iter().enumerate().map(direct).collect();
-        HttpConnector::to(description.into(), nodes, fill)
-    }
-
+    /// A connector to these nodes, with a checked description. `fill` replaces the placeholders for a node's values.
     fn to(
         description: HttpOptions,
         nodes: Vec<(NodeId, Endpoint)>,

@@ -2,7 +2,7 @@
 
 use super::{Block, Page};
 use crate::common::Store;
-use elenchus::campaign::Campaign;
+use elenchus::settings::Campaign;
 
 /// Top-level keys that show that a block is a Cargo manifest or a model's table of transitions.
 const OF_OTHER_FILES: [&str; 4] = ["dependencies", "dev-dependencies", "package", "transition"];

@@ -3,7 +3,7 @@
 use super::roles;
 use super::testbed::{PASSWORD, Testbed, address, eventually};
 use crate::common::is_here;
-use elenchus::hosts::settings;
+use elenchus::plan::hosts::settings;
 use elenchus_core::host::Host;
 use elenchus_core::process::NodeId;
 use elenchus_host::ssh::client::{Access, Config, LocalUser, Purpose, SshCause, SshError, SshHost};

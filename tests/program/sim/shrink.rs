@@ -8,7 +8,7 @@ use elenchus::check::verdicts;
 use elenchus::plan::TrialSpec;
 use elenchus::plan::script::{Script, ViolationKind};
 use elenchus::registry::Registry;
-use elenchus::shrink::ScriptedRun;
+use elenchus::reproduce::shrink::ScriptedRun;
 use std::path::PathBuf;
 
 /// A bug, a seed that shows it, and the size of the smallest known script.

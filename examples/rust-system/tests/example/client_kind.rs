@@ -7,8 +7,8 @@ use std::process::{Child, Command};
 use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rust-system");
-/// The same program without the client kind.
-const OTHER_PROGRAM: &str = env!("CARGO_BIN_EXE_rust-system-5cf4355");
+/// A program without the client kind.
+const OTHER_PROGRAM: &str = env!("CARGO_BIN_EXE_without-shelf");
 
 /// A node on loopback, whose directory has its `log` and a `campaign.toml` that describes it.
 struct Server {

@@ -76,18 +76,9 @@ fn its_workload_has_its_own_option() {
 }
 
 #[test]
-fn the_program_of_the_first_release_still_works() {
-    let store = TempDir::new().expect("a temporary directory");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_released-rust-system"));
-    command.args(["test", "--system", "shelf", "--nodes", "3", "--time-limit", "2s", "--nemesis", "none"]);
-    let output = command.arg("--store").arg(store.path()).output().expect("it starts");
-    expect_code(&output, 0);
-}
-
-#[test]
 fn a_program_on_the_library_carries_the_manual() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rust-system-cdf05a8"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_without-shelf"));
     command.args(["init", "docs"]).current_dir(&directory).output().expect("it starts");
     let page =
         std::fs::read_to_string(directory.path().join("docs/ARCHITECTURE.md")).expect("it was written");

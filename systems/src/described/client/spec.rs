@@ -34,19 +34,6 @@ pub struct ClientSpec {
 const ADDED_KIND: &str = "added-kind";
 
 impl ClientSpec {
-    /// `options` must have the type of `kind`.
-    pub(crate) fn built_in(
-        kind: ClientKind,
-        options: impl ClientOptions + Clone + PartialEq + Serialize,
-    ) -> ClientSpec {
-        ClientSpec {
-            kind: kind.name,
-            added_kind: false,
-            options: Box::new(options),
-            tls: TlsOptions::default(),
-        }
-    }
-
     /// The name of its kind.
     pub fn kind(&self) -> &'static str {
         self.kind
@@ -87,11 +74,6 @@ impl ClientSpec {
             Some((_, sql)) => TlsOptions { tls: sql.tls, tls_ca: sql.tls_ca.clone(), ..own },
             None => own,
         }
-    }
-
-    /// Whether it has TLS keys that its options do not hold.
-    pub(crate) fn has_tls_keys(&self) -> bool {
-        self.tls != TlsOptions::default()
     }
 }
 

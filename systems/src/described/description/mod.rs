@@ -31,8 +31,6 @@ mod stages;
 mod upgrade;
 
 pub use crate::exec::options::Offered;
-#[allow(deprecated)]
-pub use crate::released::{Client, Description, Leader};
 #[doc(hidden)]
 pub use audit::Audit;
 pub use check::InvalidDescription;
@@ -43,7 +41,6 @@ pub use images::check_image_name;
 #[doc(hidden)]
 pub use kubernetes::{Kubernetes, Pods};
 pub use probes::{LeaderProbe, Ready};
-pub(crate) use resolve::secrets;
 pub use roles::{Restart, RoleDescription, RoleNodes};
 #[doc(hidden)]
 pub use upgrade::Upgrade;

@@ -80,7 +80,7 @@ impl Secret {
 }
 
 /// The environment variables that hold the secrets of these settings, each with its key.
-pub(crate) fn secrets<'d>(
+fn secrets<'d>(
     env: &'d BTreeMap<String, Secret>,
     node: &'d BTreeMap<String, NodeSettings>,
     client: Vec<(String, &'d Secret)>,
