@@ -35,7 +35,7 @@ impl Row {
     }
 
     /// The family of the crash that has this signature here.
-    pub(super) fn family_of(&self, signature: &str) -> Option<&str> {
+    pub(crate) fn family_of(&self, signature: &str) -> Option<&str> {
         self.found.iter().find(|found| found.signature.as_deref() == Some(signature))?.family.as_deref()
     }
 

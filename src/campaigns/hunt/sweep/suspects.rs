@@ -22,9 +22,13 @@ pub(super) struct Suspect {
 }
 
 impl Suspect {
-    /// Whether another run of its trial has shown the same.
+    /// Whether another run of its trial has shown the same. Timing may decide how a retried write fails its test.
     pub fn recurs_in(&self, again: &Row) -> bool {
-        again.end == Ending::Invalid && !signatures(&self.row).is_disjoint(&signatures(again))
+        let is_related = |own: &String| {
+            let family = self.row.family_of(own);
+            signatures(again).iter().any(|other| other == own || again.is_of_family(other, family))
+        };
+        again.end == Ending::Invalid && signatures(&self.row).iter().any(is_related)
     }
 
     /// Its result stands.

@@ -71,6 +71,8 @@ fn a_code_says_more_than_a_type() {
 #[test]
 fn a_message_of_a_test_that_quotes_no_error_is_an_assertion() {
     expect(&[error("", "counted 2 times after a reconnect")], Assertion);
+    expect(&[error("", "Enqueue returned {Retry: 2, Timeout: 1800}")], Assertion);
+    expect(&[error("", "timed out waiting for the job")], Timeout);
     expect(&[error("", "Ada sees the basket of Bob")], Assertion);
     expect(&[error("", "insert: duplicate key"), error("*pq.Error", "duplicate key")], Other);
     expect(&[error("", "insert: EOF"), error("*errors.errorString", "EOF")], Connection);

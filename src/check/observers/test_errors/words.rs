@@ -19,6 +19,8 @@ patterns! {
         r"|AdminShutdown|IncompleteRead|\bLOADING Redis|\bREADONLY You|in a read-only transaction|shutdown in progress"
         r"|(service|code =|status:) unavailable|no (cluster )?leader|leader changed";
     TIMEOUT = r"(?i)timeout|timed out|deadline exceeded|ETIMEDOUT";
+    /// A test's own message may just name a setting, or print a value with such a field.
+    QUOTED_TIMEOUT = r"(?i)i/o timeout|timed out|deadline exceeded|timeout (waiting|after)";
     /// An assertion that a call has no error, which fails with whatever error the driver returns.
     NO_ERROR = r"(?i)\b(no|unexpected|nil) err|\b(want(ed)?|expected):? (<nil>|nil)|;.*, nil$|NoError|DoesNotThrow|unwanted (exception|rejection)";
     /// An assertion that a call has a particular error.
@@ -45,7 +47,8 @@ pub(super) fn of_printed(error: &TestError, details: &[TestError], source: Sourc
 pub(super) fn of_test_message(message: &str) -> ErrorKind {
     match of_error(message) {
         kind if NO_ERROR.is_match(message) => kind,
-        ErrorKind::Connection if COMPARISON.is_match(message) => ErrorKind::Other,
+        ErrorKind::Timeout if !QUOTED_TIMEOUT.is_match(message) => ErrorKind::Assertion,
+        ErrorKind::Connection | ErrorKind::Timeout if COMPARISON.is_match(message) => ErrorKind::Other,
         ErrorKind::Other if compares_server_error(message) => ErrorKind::Other,
         ErrorKind::Other | ErrorKind::Programming => ErrorKind::Assertion,
         kind => kind,
