@@ -95,8 +95,8 @@ fn a_hunt_that_has_tested_nothing_fails_even_if_only_violations_should() {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_a_hunt_reaches_a_late_write_with_a_random_name_and_spares_the_fixture() {
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_a_hunt_reaches_a_late_write_with_a_random_name_and_spares_the_fixture() {
     let Some(project) = orders() else { return };
     let hunt = project.run(&format!("hunt campaign.toml --budget 75s --jobs 2 {TESTS}.LateAndRandom"));
     hunt.expect(
