@@ -10,6 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most slots with values that are not chosen yet, besides those of earlier ballots. While they are
 /// decided, the leader collects commands for the next.
 const OPEN_MAX: usize = 4;
+/// The most slots whose requests are repeated at a heartbeat. A new leader may have hundreds open, and repeating all of
+/// them would swamp the slow acceptors that it waits for.
+const REPEATED_MAX: usize = 32;
 
 /// The promises of a candidate.
 #[derive(Debug)]
@@ -169,7 +172,7 @@ impl MultiPaxos {
     pub(super) fn remind(&mut self, node: &mut Node<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let (ballot, now, pause) = (leader.ballot, node.now(), node.heartbeat());
-        for (slot, proposal) in &mut leader.open {
+        for (slot, proposal) in leader.open.iter_mut().take(REPEATED_MAX) {
             if Tick(proposal.sent_at.0.saturating_add(pause.as_nanos() as u64)) > now {
                 continue;
             }
