@@ -75,8 +75,8 @@ impl Site {
     fn ask(&self, command: impl Fn(Option<&NodeId>) -> String) -> Result<Vec<(String, String)>, String> {
         match self {
             Site::Here => {
-                let output =
-                    run_here(&command(None)).map_err(|error| format!("cannot run /bin/sh: {error}"))?;
+                let output = run_here(&command(None), ANSWER_MAX)
+                    .map_err(|error| format!("cannot run /bin/sh: {error}"))?;
                 Ok(vec![("this machine".into(), output)])
             }
             Site::Hosts(runtime, hosts) => {
@@ -191,13 +191,13 @@ fn numbers(path: &str) -> Vec<u64> {
 }
 
 /// Runs a command without a thread or a signal handler, because `client check` forks afterwards.
-pub(super) fn run_here(command: &str) -> std::io::Result<String> {
+pub(super) fn run_here(command: &str, time_max: Duration) -> std::io::Result<String> {
     let mut output = tempfile::tempfile()?;
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", command]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(Stdio::null());
     let (mut child, began) = (shell.process_group(0).spawn()?, Instant::now());
     while child.try_wait()?.is_none() {
-        if began.elapsed() > ANSWER_MAX {
+        if began.elapsed() > time_max {
             let group = nix::unistd::Pid::from_raw(child.id() as i32);
             nix::sys::signal::killpg(group, nix::sys::signal::Signal::SIGKILL)?;
         }
