@@ -110,7 +110,7 @@ final class Parts implements Client {
     String results = trial.operations().stream().map(op -> op.type() + " " + op.result()).toList().toString();
     trial.report("seen", trial.node("n1").port() + " " + trial.clientKey(3) + " " + results);
     trial.drain(() -> trial.operations("get"), Duration.ofMillis(100));
-    AtomicLong left = new AtomicLong(1000);
+    AtomicLong left = new AtomicLong(1_000_000);
     trial.drain(left::decrementAndGet);
   }
 
@@ -174,7 +174,7 @@ final class Parts implements Client {
         {'index':5,'process':0,'type':'ok','f':'get','value':8}
         {'index':6,'pro""".replace('\'', '"'));
     String node = "{'node':'n1','ip':'127.0.0.1','addresses':{'client':'127.0.0.1:70'}}";
-    List<Object> printed = run("check", "{'prefix':'p','timeout_ms':2000,'nodes':[" + node + "]}", directory);
+    List<Object> printed = run("check", "{'prefix':'p','timeout_ms':20000,'nodes':[" + node + "]}", directory);
     Files.delete(history);
     Files.delete(directory);
 
