@@ -133,7 +133,8 @@ fn gate_only_on_each_engine_a_correct_service_passes_its_faults_and_a_crash_is_s
     let in_compose_file = || {
         let hardened = "  read_only: true\n  cap_drop: [ALL]\n  restart: always\n  stop_grace_period";
         let case = releases.in_compose_file(&[
-            (1, 2, "partition.cut = 'n1|n3'"),
+            // These two may talk only once n2 is gone, and an engine can take seconds to end it.
+            (1, 5, "partition.cut = 'n1|n3'"),
             (1, 1, "power = { nodes = 'n2', loss = 'unsynced' }"),
             (7, 1, "upgrade = { nodes = 'all', mode = 'at-once' }"),
         ]);

@@ -78,8 +78,8 @@ fn full_only_a_trial_that_could_harm_others_or_mislead_is_refused() {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it, also on Podman"]
-fn gate_only_on_each_engine_a_trial_changes_only_copies_of_the_users_files_and_volumes() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_trial_changes_only_copies_of_the_users_files_and_volumes() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
     let name = format!("test-elenchus-kept-{}", std::process::id());
     docker(&["network", "create", &name]);
@@ -108,7 +108,7 @@ fn gate_only_on_each_engine_a_trial_changes_only_copies_of_the_users_files_and_v
          volumes: {{ kept: {{ external: true, name: {name} }} }}",
         etcd(2379)
     );
-    let top = format!("time-limit = '4s'\nnemesis = 'none'\n{}", schedule(&[(1, 1, "kill.nodes = 'db'")]));
+    let top = format!("time-limit = '10s'\nnemesis = 'none'\n{}", schedule(&[(1, 1, "kill.nodes = 'db'")]));
     let mut campaign = campaign(&top, "nodes = ['db']\none-shot = ['job', 'reader']", &file);
     let project = campaign.0.0.clone();
     fs::create_dir(project.join("src")).unwrap();
