@@ -267,13 +267,17 @@ impl<'e> Evidence<'e> {
         self.hits.iter().any(|hit| hit.lasted_ms.is_none() && hit.before_end_ms > PROMPT_MS)
     }
 
-    /// Whether the command has waited for its own delayed reply, and no other connection has raced with it. The test's own
-    /// clock then explains its failure, however much time the workers are given.
+    /// Whether the command has waited for its own reply, or has timed out and retried, and no other connection has raced
+    /// with it. The test's own clock then explains its failure. A lost reply shows what the retry alone does.
     fn has_only_cost_time(&self) -> bool {
-        let was_awaited = |hit: &Hit| {
-            hit.fault.action == Action::DelayReply && hit.fault.caller == COMMAND && !hit.has_given_up
+        let has_waited = |hit: &Hit| match hit.fault.action {
+            Action::DelayReply => !hit.has_given_up || hit.resent_write.is_some(),
+            Action::Silence => hit.resent_write.is_some(),
+            _ => false,
         };
-        self.hits.iter().any(|hit| was_awaited(hit) && hit.raced_write.is_none())
+        self.hits
+            .iter()
+            .any(|hit| hit.fault.caller == COMMAND && has_waited(hit) && hit.raced_write.is_none())
     }
 
     /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.

@@ -145,6 +145,8 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
     let gave_up = Hit { has_given_up: true, ..delayed };
     expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
     expect(&gave_up, &recovers(Connection), Valid, None);
+    let retried = Hit { resent_write: Some("SADD".into()), ..gave_up };
+    expect(&retried, &recovers(Assertion), Unknown, None);
 }
 
 #[test]
