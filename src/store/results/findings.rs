@@ -34,12 +34,12 @@ impl Row {
         }
     }
 
-    /// The family of the crash that has this signature here.
+    /// The family of the violation that has this signature here.
     pub(crate) fn family_of(&self, signature: &str) -> Option<&str> {
         self.found.iter().find(|found| found.signature.as_deref() == Some(signature))?.family.as_deref()
     }
 
-    /// Whether the crash that has this signature here belongs to that family.
+    /// Whether the violation that has this signature here belongs to that family.
     pub(crate) fn is_of_family(&self, signature: &str, family: Option<&str>) -> bool {
         family.is_some() && self.family_of(signature) == family
     }

@@ -184,6 +184,24 @@ mod tests {
     }
 
     #[test]
+    fn another_failure_confirms_a_suspect_only_if_both_follow_the_same_retry() {
+        let of_family = |signature: &str, family: Option<&str>| {
+            let mut row = Row::example(Ending::Invalid, &[signature]);
+            row.found[0].signature = Some(signature.into());
+            row.found[0].family = family.map(Into::into);
+            row
+        };
+        let recurs = |own, other| {
+            let suspect =
+                Suspect { row: of_family("command/false-error-00000001", own), ..suspect("command/hang") };
+            suspect.recurs_in(&of_family("command/assertion-00000002", other))
+        };
+        assert!(recurs(Some("resent by command"), Some("resent by command")));
+        assert!(!recurs(Some("resent by command"), None));
+        assert!(!recurs(None, None));
+    }
+
+    #[test]
     fn only_the_usual_calls_after_the_deadline_show_that_work_was_late() {
         let call = |(name, values): (&str, u64)| ApplicationCall {
             caller: "w".into(),

@@ -147,6 +147,11 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
     expect(&gave_up, &recovers(Connection), Valid, None);
     let retried = Hit { resent_write: Some("SADD".into()), ..gave_up };
     expect(&retried, &recovers(Assertion), Unknown, None);
+    let after = |action| Hit { fault: CallFault::at(action, COMMAND, "SADD"), ..retried.clone() };
+    expect(&after(Action::Silence), &recovers(Assertion), Unknown, None);
+    expect(&after(Action::LoseReply), &recovers(Assertion), Invalid, Some("assertion"));
+    let twice = Hit { repeated_write: Some("SADD".into()), ..retried };
+    expect(&twice, &recovers(Assertion), Invalid, Some("duplicate-write"));
 }
 
 #[test]

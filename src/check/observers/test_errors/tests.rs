@@ -72,6 +72,13 @@ fn a_code_says_more_than_a_type() {
 fn a_message_of_a_test_that_quotes_no_error_is_an_assertion() {
     expect(&[error("", "counted 2 times after a reconnect")], Assertion);
     expect(&[error("", "Enqueue returned {Retry: 2, Timeout: 1800}")], Assertion);
+    for unclear in [
+        "get: redis: connection pool timeout",
+        "got 504 Gateway Timeout, want 200",
+        "{Timeout: 5}: read timeout",
+    ] {
+        expect(&[error("", unclear)], Other);
+    }
     expect(&[error("", "timed out waiting for the job")], Timeout);
     expect(&[error("", "Ada sees the basket of Bob")], Assertion);
     expect(&[error("", "insert: duplicate key"), error("*pq.Error", "duplicate key")], Other);

@@ -19,8 +19,10 @@ patterns! {
         r"|AdminShutdown|IncompleteRead|\bLOADING Redis|\bREADONLY You|in a read-only transaction|shutdown in progress"
         r"|(service|code =|status:) unavailable|no (cluster )?leader|leader changed";
     TIMEOUT = r"(?i)timeout|timed out|deadline exceeded|ETIMEDOUT";
-    /// A test's own message may just name a setting, or print a value with such a field.
+    /// These report a timeout. In a test's own message, the bare word may also name a setting.
     QUOTED_TIMEOUT = r"(?i)i/o timeout|timed out|deadline exceeded|timeout (waiting|after)";
+    /// A field of a value that a test has printed.
+    TIMEOUT_FIELD = r#"(?i)timeout"?[:=] ?"?\d"#;
     /// An assertion that a call has no error, which fails with whatever error the driver returns.
     NO_ERROR = r"(?i)\b(no|unexpected|nil) err|\b(want(ed)?|expected):? (<nil>|nil)|;.*, nil$|NoError|DoesNotThrow|unwanted (exception|rejection)";
     /// An assertion that a call has a particular error.
@@ -47,12 +49,19 @@ pub(super) fn of_printed(error: &TestError, details: &[TestError], source: Sourc
 pub(super) fn of_test_message(message: &str) -> ErrorKind {
     match of_error(message) {
         kind if NO_ERROR.is_match(message) => kind,
-        ErrorKind::Timeout if !QUOTED_TIMEOUT.is_match(message) => ErrorKind::Assertion,
+        ErrorKind::Timeout if has_only_timeout_fields(message) && !compares_server_error(message) => {
+            ErrorKind::Assertion
+        }
+        ErrorKind::Timeout if !QUOTED_TIMEOUT.is_match(message) => ErrorKind::Other,
         ErrorKind::Connection | ErrorKind::Timeout if COMPARISON.is_match(message) => ErrorKind::Other,
         ErrorKind::Other if compares_server_error(message) => ErrorKind::Other,
         ErrorKind::Other | ErrorKind::Programming => ErrorKind::Assertion,
         kind => kind,
     }
+}
+
+fn has_only_timeout_fields(message: &str) -> bool {
+    TIMEOUT.find_iter(message).count() == TIMEOUT_FIELD.find_iter(message).count()
 }
 
 /// The text of an error that is no assertion.
