@@ -570,7 +570,9 @@ fn etcd_watches_are_valid_under_partitions_kills_and_pauses() {
     expect_code(&output, 0);
     let verdicts = Verdicts::of(&store.latest());
     let figures = &verdicts.expect("watch", "valid")["figures"];
-    assert!(figures["changes"].as_u64() > Some(200), "{figures}");
+    // How many there are depends on the machine's load.
+    assert!(figures["mutations_acknowledged"].as_u64() > Some(0), "{figures}");
+    assert!(figures["changes"].as_u64() > figures["mutations_acknowledged"].as_u64(), "{figures}");
 }
 
 #[test]

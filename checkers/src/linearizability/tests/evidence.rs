@@ -319,6 +319,7 @@ fn a_shortcut_is_not_called_if_it_would_end_after_the_deadline() {
 }
 
 #[test]
+#[cfg(unix)]
 fn the_search_for_evidence_on_a_long_history_keeps_its_time_limit() {
     let operation = |(at, acquires): (u32, bool)| Operation {
         process: Process(0),
@@ -336,13 +337,15 @@ fn the_search_for_evidence_on_a_long_history_keeps_its_time_limit() {
     // at its place.
     let acquires = |at: u32| at.is_multiple_of(2) == (at <= 50_000);
     let operations: Vec<_> = (0..100_001).map(|at| operation((at, acquires(at)))).collect();
+    // Unlike the time of day, this does not depend on the machine's load.
+    let cpu_time = || Duration::from(nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID.now().expect("a CPU clock"));
     let check = |evidence| {
-        let began = Instant::now();
+        let began = cpu_time();
         let budget = Budget::unlimited().with_evidence(evidence);
         let verdict = check_operations(&Lock::default(), &operations, &budget);
         assert_eq!(verdict.validity, Validity::Invalid);
         assert_eq!(verdict.figures["prefix_end"], operations[50_001].done);
-        (began.elapsed(), verdict)
+        (cpu_time() - began, verdict)
     };
     let (answer, _) = check(Duration::ZERO);
     let evidence = Duration::from_millis(300);
