@@ -58,15 +58,17 @@ func readTrial(directory string, description []byte) (*Trial, error) {
 	var cluster struct {
 		Nodes   []Node
 		Prefix  string
+		Started int64 `json:"started_ms"`
 		Timeout int64 `json:"timeout_ms"`
 	}
+	cluster.Started = time.Now().UnixMilli()
 	if len(bytes.TrimSpace(description)) > 0 {
 		if err := json.Unmarshal(description, &cluster); err != nil {
 			return nil, fmt.Errorf("cannot read the cluster from standard input: %w", err)
 		}
 	}
-	// A check needs some time after its last wait.
-	deadline := time.Now().Add(time.Duration(cluster.Timeout) * time.Millisecond * 8 / 10)
+	// The timeout includes the program's start-up, and a check needs some time after its last wait.
+	deadline := time.Now().Add(time.Until(time.UnixMilli(cluster.Started + cluster.Timeout*8/10)))
 	trial := &Trial{Directory: directory, Nodes: cluster.Nodes, prefix: cluster.Prefix, deadline: deadline}
 	events, err := os.ReadFile(filepath.Join(directory, "history.jsonl"))
 	if err != nil {

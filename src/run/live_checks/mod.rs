@@ -84,5 +84,10 @@ fn input(program: &CheckerProgram, reachable: &ReachableNodes, prefix: &str) -> 
     let nodes = reachable.nodes.iter();
     let nodes = nodes.map(|node| json!({ "node": node.name, "ip": node.ip, "addresses": node.addresses }));
     let timeout_ms = program.timeout.0.as_millis() as u64;
-    format!("{}\n", json!({ "nodes": Vec::from_iter(nodes), "prefix": prefix, "timeout_ms": timeout_ms }))
+    let started_ms = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let nodes = Vec::from_iter(nodes);
+    format!(
+        "{}\n",
+        json!({ "nodes": nodes, "prefix": prefix, "started_ms": started_ms, "timeout_ms": timeout_ms })
+    )
 }

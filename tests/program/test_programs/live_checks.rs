@@ -80,7 +80,9 @@ fn a_backlog_that_still_drains_is_unknown() {
     }
     let _turn = turn();
     let store = project("jobs.py", "endless");
-    write(&store, "jobs.py", &JOBS.replace("TIMEOUT = 120", "TIMEOUT = 10"));
+    // The start-up takes more than the fifth of the timeout that the library keeps in reserve.
+    let slow = "import os, time\nTIMEOUT = 20\ntime.sleep(5 * (os.environ.get('ELENCHUS_PART') == 'check'))";
+    write(&store, "jobs.py", &JOBS.replace("TIMEOUT = 120", slow));
     expect(&store, TEST, 2, &[]);
     expect_why(Verdicts::of(&store.latest()).expect("live-check", "unknown"), "still draining");
 }

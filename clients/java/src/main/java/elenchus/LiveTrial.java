@@ -69,8 +69,9 @@ final class LiveTrial implements Elenchus.Trial {
     nodes = described.stream().map(node -> Connection.node(new Request((Map<?, ?>) node), 0)).toList();
     prefix = cluster.get("prefix") instanceof String text ? text : "";
     long timeoutMillis = cluster.get("timeout_ms") instanceof Long millis ? millis : 0;
-    // A check needs some time after its last wait.
-    deadline = System.nanoTime() + Duration.ofMillis(timeoutMillis * 4 / 5).toNanos();
+    // The timeout includes the program's start-up, and a check needs some time after its last wait.
+    long startupMillis = cluster.get("started_ms") instanceof Long millis ? System.currentTimeMillis() - millis : 0;
+    deadline = System.nanoTime() + Duration.ofMillis(timeoutMillis * 4 / 5 - startupMillis).toNanos();
     history = readHistory(directory.resolve("history.jsonl"));
   }
 
