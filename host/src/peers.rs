@@ -17,6 +17,12 @@ pub enum Peer {
     Elsewhere,
 }
 
+/// The users of [`Peer::Trusted`].
+pub(crate) fn trusted_users() -> Vec<u32> {
+    let own = nix::unistd::geteuid().as_raw();
+    [0, own].into_iter().chain(crate::platform::sudo_user()).collect()
+}
+
 /// Asks about the network in which it was opened, and names users as they were known there.
 #[derive(Debug)]
 pub struct Peers {
@@ -33,9 +39,7 @@ impl Peers {
         let mut socket = Socket::sock_diag()?;
         // The kernel would otherwise answer each question with "no such connection".
         socket.transact(vec![Connection::list_nothing()])?;
-        let own = nix::unistd::geteuid().as_raw();
-        let trusted = [0, own].into_iter().chain(crate::platform::sudo_user()).collect();
-        Ok(Peers { socket: socket.into(), trusted })
+        Ok(Peers { socket: socket.into(), trusted: trusted_users() })
     }
 
     /// The peer of a connection that was accepted at `local`.

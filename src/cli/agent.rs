@@ -74,6 +74,8 @@ pub enum AgentCommand {
     Sidecar,
     /// Serve the data directories of the containers of a trial
     Disks,
+    /// Close the networks of a trial's containers to other users
+    Fence,
     /// Copy the mounted directories and volumes for a trial
     Copy {
         /// A directory to create afterwards
@@ -198,6 +200,7 @@ pub fn run(command: AgentCommand) -> Ended {
         AgentCommand::Survey => agent::survey::serve().map_err(broken)?,
         AgentCommand::Sidecar => sidecar::serve().map_err(broken)?,
         AgentCommand::Disks => sidecar::disks::serve().map_err(broken)?,
+        AgentCommand::Fence => sidecar::fence::serve().map_err(broken)?,
         AgentCommand::Copy { missing } => sidecar::copy::run(&missing).map_err(broken)?,
         AgentCommand::Pod { lease: None } => sidecar::pod::keep().map_err(broken)?,
         AgentCommand::Pod { lease: Some(lease) } => sidecar::pod::serve(lease.0).map_err(broken)?,

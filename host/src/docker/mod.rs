@@ -9,6 +9,7 @@
 //! | `machines`, `cluster`, `node`, `limits` | injects faults |
 //! | `recipe`, `launcher`, `logs` | replaces the container of a node; puts this program before its entry point; keeps its output |
 //! | `relay` | connects clients to the containers of a rootless engine |
+//! | `fence` | closes a project's networks to the other users of this machine |
 //! | `services` | the containers that are not nodes |
 //! | `sidecar`, `disks`, `image` | the container of a [sidecar](crate::sidecar); that of the disk sidecar; their image |
 //! | `contents`, `instance` | the programs and accounts of an image; a container in which Elenchus starts a program |
@@ -24,6 +25,7 @@ mod copies;
 mod disks;
 mod engine;
 mod exec;
+mod fence;
 mod image;
 mod instance;
 mod launcher;

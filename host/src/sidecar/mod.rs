@@ -9,6 +9,7 @@
 //! | `server` | the sidecar itself |
 //! | [`disks`] | a further sidecar, one for all nodes, which has their data directories |
 //! | [`copy`] | copies the user's directories and volumes for a trial, in a container that then ends |
+//! | [`fence`] | closes the networks of a trial to the other users of this machine |
 //! | `redirection` | leads the connections of an application's container through the proxy |
 //! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
 //! | `tunnel` | carries requests and the clients' connections to a pod or an SSH host, over one stream |
@@ -19,6 +20,7 @@ pub(crate) mod client;
 pub mod copy;
 pub mod disks;
 pub(crate) mod faults;
+pub mod fence;
 #[cfg(target_os = "linux")]
 pub mod pod;
 #[cfg(target_os = "linux")]

@@ -31,6 +31,7 @@ use elenchus_host::signals::Listening;
 use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::Ready;
 use elenchus_systems::described::{DescribedSystem, Placement};
+use futures_util::future::join;
 use nix::fcntl::Flock;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -194,8 +195,16 @@ impl Created {
             self.relay = Some(ContainerRelay::start(project, &containers, &launch::program()?).await?);
         }
         let outputs = Vec::from_iter(containers.iter().map(|node| node.output.clone()));
-        let machines =
-            DockerMachines::new(project, containers, services, &launch::program()?, has_sidecars).await?;
+        let program = launch::program()?;
+        let machines = DockerMachines::new(project, containers, services, &program, has_sidecars);
+        let (machines, fence) = join(machines, project.fence(&program)).await;
+        let machines = machines?;
+        if let Err(why) = fence {
+            message!(
+                "elenchus: any user of this machine can reach the trial's containers, because their networks could \
+                 not be closed ({why}); that takes Linux 5.12, and an engine that allows `--network host`"
+            );
+        }
         self.outputs.retain(|(_, path)| !outputs.contains(path));
         Ok(self.machines.insert(Rc::new(machines)).clone())
     }

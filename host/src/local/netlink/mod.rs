@@ -15,6 +15,7 @@ pub mod routes;
 pub mod sock_diag;
 #[cfg(target_os = "linux")]
 pub(crate) mod socket;
+mod users;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

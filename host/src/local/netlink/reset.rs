@@ -96,7 +96,7 @@ fn load_byte(message: Message, header: u32, offset: u32) -> Message {
 }
 
 /// Compares the byte that was loaded.
-fn compare(message: Message, how: u32, with: u8) -> Message {
+pub(super) fn compare(message: Message, how: u32, with: u8) -> Message {
     expression(message, "cmp", |m| {
         m.network(1, REGISTER_1).network(2, how).nested(COMPARE_DATA, |m| m.attribute(DATA_VALUE, &[with]))
     })
