@@ -79,6 +79,23 @@ fn the_action_installs_an_archive_and_fails_on_a_violation() {
 }
 
 #[test]
+fn the_action_builds_with_the_rust_that_the_sources_need() {
+    if !is_here("bash") {
+        return;
+    }
+    let runner = Store::new("action-build");
+    let script = r#"rustup() { echo "rustup $*"; }
+        cargo() { echo "cargo $1 with $RUSTUP_TOOLCHAIN"; mkdir -p "$RUNNER_TEMP/elenchus/bin"; ln -s /bin/true "$_/elenchus"; }
+        export -f rustup cargo
+        RUNNER_TEMP=$PWD GITHUB_PATH=$PWD/path "$0/packaging/action" install"#;
+    let output = Command::new("bash").args(["-c", script, SOURCE]).current_dir(&runner.0).output().unwrap();
+    expect_code(&output, 0);
+    let (said, version) = (text(&output.stdout), env!("CARGO_PKG_RUST_VERSION"));
+    assert!(said.starts_with(&format!("rustup toolchain install {version} ")), "{said}");
+    assert!(said.contains(&format!("cargo install with {version}\n")), "{said}");
+}
+
+#[test]
 fn the_artifact_has_the_reports_but_no_password_and_no_data() {
     if !is_here("bash") || !is_here("python3") || !is_here("redis-server") {
         return;
