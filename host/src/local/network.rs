@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
@@ -29,6 +29,14 @@ impl Network {
         admits: impl Fn(SocketAddr, SocketAddr) -> bool + Send + Sync + RefUnwindSafe + 'static,
     ) -> Network {
         Network { admits: Arc::new(admits), ..self }
+    }
+
+    /// The same network, which also admits the container that has these addresses.
+    pub fn open_to(&self, container: Vec<Ipv4Addr>) -> Network {
+        let others = self.admits.clone();
+        self.clone().admitting(move |local, remote| {
+            container.iter().any(|own| *own == remote.ip()) || others(local, remote)
+        })
     }
 
     /// Whether a connection that was accepted at `local` may reach the trial's nodes.

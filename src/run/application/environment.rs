@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;
 
+const LEADER_VARIABLE: &str = "ELENCHUS_LEADER";
+
 /// How the processes of an application differ from those that the user starts.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Environment {
@@ -47,6 +49,12 @@ impl Environment {
             declared.insert(name.clone(), url);
         }
         let mut general = of_nodes(&gateway.nodes);
+        if let Some(leader) = gateway.leader.map(|address| address.to_string()) {
+            declared
+                .values_mut()
+                .for_each(|text| *text = text.replace(&format!("${{{LEADER_VARIABLE}}}"), &leader));
+            general.insert(LEADER_VARIABLE.into(), leader);
+        }
         for worker in &services.workers {
             general
                 .extend(worker.address.map(|address| (variable(worker.name.as_str()), address.to_string())));

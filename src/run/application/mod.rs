@@ -7,7 +7,7 @@
 //! | `command` | runs it once, as the client of the trial |
 //! | `output`, `runners` | keep and show what it prints; learn which tests ran, and why they failed |
 //! | `call_faults` | follows up a fault at one of its calls |
-//! | `environment` | the variables by which it finds the cluster |
+//! | `environment`, `leader` | the variables by which it finds the cluster; where `ELENCHUS_LEADER` leads |
 //! | `workspace`, `connections` | keep it away from the user's files, and from the user's servers |
 //! | `workers`, `services` | start its long-running processes; those that are containers |
 //! | `control`, `protocol` | serve `elenchus fault` and `elenchus up`; their messages and socket |
@@ -17,6 +17,7 @@ mod command;
 mod connections;
 mod control;
 mod environment;
+mod leader;
 mod output;
 mod phases;
 pub(crate) mod protocol;
@@ -48,7 +49,7 @@ use elenchus_host::logs::KEPT_MAX;
 use elenchus_host::machines::OutsideMachines;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::gateway::Gateway;
-use elenchus_systems::proxy::TestEvents;
+use elenchus_systems::proxy::{LeaderQuestion, TestEvents};
 use environment::Environment;
 use futures_util::future::{join, join_all};
 use runners::Plugins;
@@ -60,7 +61,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{sleep, timeout};
 
 /// How long the proxy may take to notice that a node listens again.
@@ -82,6 +83,8 @@ pub(super) struct Application {
     faults: control::RequestedFaults,
     armed: call_faults::Armed,
     sightings: connections::Sightings,
+    /// Until a task answers them.
+    leader_questions: Cell<Option<UnboundedReceiver<LeaderQuestion>>>,
     start_timeout: Duration,
     /// Whether `elenchus up` wants the trial to end.
     is_stopped: Cell<bool>,
@@ -107,21 +110,32 @@ impl Application {
             Some(plugins) => plugins.events(caller).map_err(|error| error.to_string()),
             None => Ok(TestEvents::default()),
         };
-        let open_gateway = |caller: (&str, &TestEvents), ip: Ipv4Addr| {
-            let opened =
-                system.open_gateway(&plan.nodes, proxy, (&outside.network, ip), caller, &armed.faults);
+        let (ask_for_leader, leader_questions) = unbounded_channel();
+        let ask_for_leader = cluster.has_leader_probe().then_some(ask_for_leader);
+        let open_gateway = |caller: (&str, &TestEvents), service: Option<&ServiceWorker>| {
+            let (network, ip) = match service {
+                Some(service) => (outside.network.open_to(service.sources.clone()), service.gateway),
+                None => (outside.network.clone(), Ipv4Addr::LOCALHOST),
+            };
+            let opened = system.open_gateway(
+                &plan.nodes,
+                proxy,
+                (&network, ip),
+                caller,
+                &armed.faults,
+                ask_for_leader.clone(),
+            );
             let mut gateway = opened.map_err(|why| why.to_string())?;
             services.aliases.iter().for_each(|(ip, alias)| gateway.redirects.add_alias(*ip, *alias));
             Ok::<Gateway, String>(gateway)
         };
         let service_of = |worker: &NodeId| services.workers.iter().find(|service| service.name == *worker);
         let test_events = events_of(COMMAND)?;
-        let mut gateway = open_gateway((COMMAND, &test_events), Ipv4Addr::LOCALHOST)?;
+        let mut gateway = open_gateway((COMMAND, &test_events), None)?;
         let mut of_workers = BTreeMap::new();
         for worker in plan.workers() {
-            let ip = service_of(&worker).map_or(Ipv4Addr::LOCALHOST, |service| service.gateway);
-            of_workers
-                .insert(worker.clone(), open_gateway((worker.as_str(), &events_of(worker.as_str())?), ip)?);
+            let caller = (worker.as_str(), &events_of(worker.as_str())?);
+            of_workers.insert(worker.clone(), open_gateway(caller, service_of(&worker))?);
         }
         let events = workspace::events(&folder);
         let mut gateways = Vec::from_iter(of_workers.values_mut().chain([&mut gateway]));
@@ -173,6 +187,7 @@ impl Application {
             faults: control::RequestedFaults::default(),
             armed,
             sightings,
+            leader_questions: Cell::new(Some(leader_questions)),
             start_timeout: start_timeout(plan),
             is_stopped: Cell::new(false),
         }))
@@ -222,6 +237,13 @@ impl Application {
                 );
                 self.command.record(NoteKind::CutOutput.because(why));
             }
+        }
+    }
+
+    /// Serves the address `ELENCHUS_LEADER` until the trial ends.
+    fn follow_leader(&self) {
+        if let Some(questions) = self.leader_questions.take() {
+            tokio::task::spawn_local(leader::answer(self.cluster.clone(), questions));
         }
     }
 

@@ -47,6 +47,7 @@ pub(in crate::run) fn drive(
     let started = driver.runner.await_task(async move {
         starting.serve_call_faults();
         starting.follow_connections();
+        starting.follow_leader();
         starting.start_workers().await?;
         control::serve(starting)
     })?;

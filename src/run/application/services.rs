@@ -39,6 +39,8 @@ pub(in crate::run) struct ServiceWorker {
     pub address: Option<SocketAddrV4>,
     /// The address at which it reaches this machine.
     pub gateway: Ipv4Addr,
+    /// Its own address on each of its networks.
+    pub sources: Vec<Ipv4Addr>,
 }
 
 /// Decides whether such a worker is ready.

@@ -5,7 +5,9 @@ use super::description::ClusterDescription;
 use super::reachable::addresses;
 use super::template::NodeVariables;
 use crate::exec;
-use crate::proxy::{CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded, TestEvents};
+use crate::proxy::{
+    CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded, LeaderQuestion, TestEvents,
+};
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -13,6 +15,7 @@ use elenchus_host::local::network::Network;
 use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use tokio::sync::mpsc::UnboundedSender;
 
 /// A port on the user's network for every port of every node. Each process of an application has its own, which
 /// tells its calls apart.
@@ -22,6 +25,8 @@ pub struct Gateway {
     pub redirects: Redirects,
     /// The port for clients of the first instance that has one, with the address that leads there.
     pub client_port: Option<(u16, SocketAddrV4)>,
+    /// The address that leads to the leader's port for clients, if the cluster has a probe for that.
+    pub leader: Option<SocketAddrV4>,
     description: ClusterDescription,
     variables: Vec<NodeVariables>,
     routes: Vec<Forwarded>,
@@ -41,7 +46,7 @@ impl Gateway {
 
     /// Where it listens.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddrV4> {
-        self.routes.iter().map(Forwarded::address)
+        self.routes.iter().map(Forwarded::address).chain(self.leader)
     }
 
     /// How many requests have passed so far.
@@ -58,7 +63,8 @@ impl DescribedSystem {
         self
     }
 
-    /// Forwards ports at this address of the `user`'s network to these nodes, for the process `caller`.
+    /// Forwards ports at this address of the `user`'s network to these nodes, for the process `caller`. With
+    /// `questions`, one further port follows the leader.
     #[doc(hidden)]
     pub fn open_gateway(
         &self,
@@ -67,12 +73,14 @@ impl DescribedSystem {
         (user, ip): (&Network, Ipv4Addr),
         (caller, events): (&str, &TestEvents),
         faults: &CallFaults,
+        questions: Option<UnboundedSender<LeaderQuestion>>,
     ) -> Result<Gateway, Cause> {
         let calls = CallLog::default();
         let mut variables = self.variables.clone();
         let mut redirects = Redirects::default();
         let mut routes = Vec::new();
         let mut client_port = None;
+        let mut for_clients = BTreeMap::new();
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
             let node = self.description.node_of(instance);
             let caller = Caller {
@@ -88,6 +96,7 @@ impl DescribedSystem {
                 let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
                 if name == "client" && self.description.has_clients(instance) {
                     client_port.get_or_insert((*port, route.address()));
+                    for_clients.insert(self.description.node_of(instance), route.clone());
                 }
                 *port = route.address().port();
                 redirects.add_to(&address, route.address());
@@ -102,7 +111,10 @@ impl DescribedSystem {
         };
         let nodes = nodes.iter().map(reachable).collect();
         let description = self.description.clone();
-        Ok(Gateway { nodes, redirects, client_port, description, variables, routes, calls })
+        let entrance = Entrance { network: Some(user.clone()), ip, caller: None };
+        let leader =
+            questions.map(|questions| proxy.follow_leader(entrance, for_clients, questions)).transpose()?;
+        Ok(Gateway { nodes, redirects, client_port, leader, description, variables, routes, calls })
     }
 
     /// Where the connections of each instance to other roles go instead. `networks` are those of the nodes.

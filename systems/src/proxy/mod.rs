@@ -6,7 +6,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `route` | accepts the connections to one address |
+//! | `route`, `leader` | accept the connections to one address; those to whichever node leads |
 //! | `relay` | forwards one connection, and disrupts it |
 //! | `tap` | watches one connection of an application |
 //! | `calls`, `call_log`, `ledger` | decode its calls; count them; count how often each write takes effect |
@@ -19,6 +19,7 @@ mod call_log;
 mod calls;
 mod cut;
 mod faults;
+mod leader;
 mod ledger;
 mod relay;
 mod route;
@@ -35,6 +36,8 @@ pub(crate) use call_log::CallLog;
 pub use calls::is_named;
 #[doc(hidden)]
 pub use cut::{DELAY_MAX, SILENCE_MAX};
+#[doc(hidden)]
+pub use leader::LeaderQuestion;
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
 #[doc(hidden)]
 pub use strike::Strike;

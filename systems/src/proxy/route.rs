@@ -24,11 +24,11 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-const BACKLOG: u32 = 4096;
+pub(super) const BACKLOG: u32 = 4096;
 /// How long the proxy waits for a node to accept a connection.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// The pause between two attempts to reach a node that is down.
-const RETRY_PAUSE: Duration = Duration::from_millis(25);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// After this time, a connection that a client dialled and never claimed is closed.
 const UNCLAIMED_MAX: Duration = Duration::from_secs(1);
 
@@ -151,7 +151,12 @@ pub(crate) struct Entrance {
 impl Entrance {
     pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST, caller: None };
 
-    fn bind(&self, port: u16) -> io::Result<TcpSocket> {
+    /// Whether a connection that was accepted at `local` may reach the nodes.
+    pub(super) fn admits(&self, local: SocketAddr, peer: SocketAddr) -> bool {
+        self.network.as_ref().is_none_or(|network| network.admits(local, peer))
+    }
+
+    pub(super) fn bind(&self, port: u16) -> io::Result<TcpSocket> {
         let socket = self.network.as_ref().map_or_else(TcpSocket::new_v4, Network::tcp_socket)?;
         // Earlier connections still use the port when it is bound again.
         socket.set_reuseaddr(true)?;
@@ -161,6 +166,7 @@ impl Entrance {
 }
 
 /// A route that listens in another network.
+#[derive(Clone)]
 pub(crate) struct Forwarded(pub(super) Arc<Route>);
 
 impl Forwarded {
@@ -218,7 +224,7 @@ impl Route {
     async fn accept(self: &Arc<Route>, listener: &TcpListener) {
         loop {
             match listener.accept().await {
-                Ok((client, peer)) if !self.admits(peer) => reset([client]),
+                Ok((client, peer)) if !self.entrance.admits(self.local, peer) => reset([client]),
                 Ok((client, peer)) => drop(tokio::spawn(self.clone().connect(client, peer))),
                 // Out of file descriptors, for example.
                 Err(_) => sleep(RETRY_PAUSE).await,
@@ -226,11 +232,7 @@ impl Route {
         }
     }
 
-    fn admits(&self, peer: SocketAddr) -> bool {
-        self.entrance.network.as_ref().is_none_or(|network| network.admits(self.local, peer))
-    }
-
-    async fn connect(self: Arc<Route>, client: TcpStream, peer: SocketAddr) {
+    pub(super) async fn connect(self: Arc<Route>, client: TcpStream, peer: SocketAddr) {
         let dialled = self.dialled().pop();
         let node = match dialled {
             Some((_, node)) => TcpStream::from_std(node),

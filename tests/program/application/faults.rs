@@ -1,10 +1,10 @@
 //! `elenchus fault` inside a command.
 
-use super::{ASK, Project};
+use super::{ASK, Ended, Project};
 use crate::common::live::User;
 use crate::common::parallel::side_by_side;
-use crate::common::proofs;
 use crate::common::verdicts::expect_why;
+use crate::common::{is_here, proofs};
 
 /// The clients talk to a role that repeats its requests to another.
 const TWO_ROLES: &str = r#"
@@ -26,6 +26,22 @@ ready = { tcp = "{ip}:{port.client}" }
 [application.env]
 JOBS_URL = "{ip}:{port.client}"
 "#;
+
+#[test]
+fn the_address_of_the_leader_follows_it() {
+    let Some(project) = Project::new(User::Myself).filter(|_| is_here("etcd") && is_here("etcdctl")) else {
+        return;
+    };
+    let script = r#"leader() {
+        until etcdctl --endpoints "$LEADER" endpoint status | grep -E '^[^,]*, [^,]*, [^,]*, [^,]*, true'; do sleep 0.1; done
+    }
+    unset ETCDCTL_ENDPOINTS
+    first=$(leader | cut -d , -f 2)
+    elenchus fault kill leader
+    [ "$(leader | cut -d , -f 2)" != "$first" ]"#;
+    let flags = r#"--system etcd --nodes 3 --set 'application.env.LEADER="http://${ELENCHUS_LEADER}"'"#;
+    Ended::of(project.command(&format!("test {flags} -- sh -c")).arg(script)).expect(0, &[]);
+}
 
 #[test]
 fn a_requested_fault_is_in_force_until_it_is_healed_and_is_recorded() {

@@ -1,10 +1,10 @@
 //! A command as the workload, with the application and its database in the compose file of `examples/your-tests`.
 
 use super::{Campaign, Images, docker, image};
-use crate::common::live::turn;
+use crate::common::live::{is_root, turn};
 use crate::common::parallel::all_at_once;
 use crate::common::verdicts::Verdicts;
-use crate::common::{events, is_here};
+use crate::common::{events, is_here, json, text};
 use std::fs;
 use std::process::Command;
 
@@ -90,6 +90,50 @@ fn gate_only_on_each_engine_a_service_that_loses_a_job_fails_and_one_that_keeps_
     let survives_a_restart =
         || _ = receipts.with_fault(SAFE, ("restart", "call = 'SET receipt:#'"), 0).expect("command", "valid");
     all_at_once(&[&loses_it, &survives_a_kill, &survives_a_restart]);
+}
+
+#[test]
+#[ignore = "slow: the gate runs it, also on Podman"]
+fn gate_only_on_each_engine_other_users_and_containers_cannot_reach_the_servers() {
+    let Some(receipts) = Receipts::make("fence").filter(|_| is_root()) else { return };
+    let mut campaign = receipts.campaign(SAFE, "");
+    fs::write(
+        campaign.0.0.join("wait.sh"),
+        "./test.sh && echo ready && until [ -e done ]; do sleep 0.1; done",
+    )
+    .unwrap();
+    let _turn = turn();
+    campaign.start_with(&["--", "sh", "wait.sh"]);
+    campaign.await_text("logs/command/output.log", "ready");
+
+    let project = json(&campaign.trial().join("compose/images.json"))["project"].clone();
+    let project = project.as_str().unwrap();
+    let of_redis = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}} {{.Gateway}}{{end}}";
+    let addresses = docker(&["inspect", of_redis, &format!("{project}-redis-1")]);
+    let (server, gateway) = addresses.trim().split_once(' ').unwrap();
+    let answers = |before: &[&str], host: &str, port: &str| {
+        let ping = Command::new(before[0])
+            .args(&before[1..])
+            .args(["redis-cli", "-h", host, "-p", port, "PING"])
+            .output();
+        ping.unwrap().stdout == b"PONG\n"
+    };
+    assert!(answers(&["env"], server, "6379"));
+    assert!(!answers(&["setpriv", "--reuid=65534"], server, "6379"));
+
+    let listeners = text(&Command::new("ss").args(["-Hltn", "src", gateway]).output().unwrap().stdout);
+    let mut ports =
+        listeners.split_whitespace().filter_map(|word| word.strip_prefix(gateway)?.strip_prefix(':'));
+    let forwarded = ports.find(|port| *port != "53").expect("the worker has a forwarded port");
+    let (worker, network) = (format!("{project}-worker-1"), format!("--network={project}_default"));
+    assert!(answers(&["docker", "exec", &worker], gateway, forwarded));
+    let stranger = ["docker", "run", "--rm", &network, &receipts.name];
+    assert!(answers(&stranger, server, "6379") && !answers(&stranger, gateway, forwarded));
+
+    fs::write(campaign.0.0.join("done"), "").unwrap();
+    campaign.finish(0);
+    let tables = text(&Command::new("nft").args(["list", "tables"]).output().unwrap().stdout);
+    assert!(!tables.contains(project), "{tables}");
 }
 
 #[test]

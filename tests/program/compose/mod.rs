@@ -106,9 +106,13 @@ impl Campaign {
     }
 
     fn start(&mut self) {
+        self.start_with(&[]);
+    }
+
+    fn start_with(&mut self, more: &[&str]) {
         let output = fs::File::create(self.0.0.join("output")).unwrap();
         let mut command = program_command();
-        command.args(["test", "campaign.toml", "--store", "."]).current_dir(&self.0.0);
+        command.args(["test", "campaign.toml", "--store", "."]).args(more).current_dir(&self.0.0);
         self.1 = Some(command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap());
     }
 

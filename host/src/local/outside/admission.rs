@@ -34,8 +34,7 @@ impl Admission {
                 self.warning.call_once(|| warn(format_args!("refused a connection to {local}: {why}")));
                 false
             }
-            // A worker in a container.
-            Peer::Elsewhere => !remote.ip().is_loopback() && remote.ip() != local.ip(),
+            Peer::Elsewhere => false,
         }
     }
 

@@ -40,6 +40,7 @@ impl FileNodes<'_> {
                 container: container.clone(),
                 address: service.first_port().map(|port| SocketAddrV4::new(own[0].1, port)),
                 gateway: self.gateway(&own, addresses)?,
+                sources: own.iter().map(|(_, address)| *address).collect(),
             });
             let recipe = Some(self.recipe(service, &member.container).await?);
             containers.push(NodeContainer {
