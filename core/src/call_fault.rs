@@ -201,6 +201,9 @@ pub struct Hit {
     pub repeated_write: Option<String>,
     /// The write that the server had committed, and that the same call in the code then sent again, as a driver's retry does.
     pub resent_write: Option<String>,
+    /// Whether the same call in the code got a reply after the caller had given up, as when a driver retries.
+    #[serde(default)]
+    pub was_retried: bool,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
 }

@@ -18,6 +18,7 @@ pub struct Strike {
     pub node: NodeId,
     pub(super) began: Instant,
     connection: u64,
+    call: String,
     origin: Arc<Origin>,
     detail: String,
     /// The digest of the request whose reply it has hit.
@@ -35,6 +36,7 @@ struct Course {
     withheld: Vec<Write>,
     repeated_write: Option<String>,
     resent_write: Option<String>,
+    was_retried: bool,
     /// Whether another connection has made the same call during a delay.
     has_rival: bool,
     /// The calls whose writes other connections have committed during a delay.
@@ -50,6 +52,7 @@ impl Strike {
             node: connection.node.clone(),
             began: Instant::now(),
             connection: connection.number,
+            call: seen.message.name.clone(),
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
             request: seen.message.request,
@@ -101,6 +104,7 @@ impl Strike {
             if !has_had_reply && self.is_resent(course, seen) {
                 course.resent_write.get_or_insert(seen.message.name.clone());
             }
+            course.was_retried |= course.has_given_up && self.is_reply_to_retry(connection, seen);
             if is_delay {
                 self.look_for_race(course, connection, seen);
             }
@@ -112,7 +116,16 @@ impl Strike {
         let Some(request) = seen.message.request else { return false };
         let was_committed =
             course.withheld.iter().any(|write| write.digest == request || self.request == Some(request));
-        was_committed && !self.origin.frames.is_empty() && seen.origin == self.origin
+        was_committed && self.has_origin_of(seen)
+    }
+
+    fn is_reply_to_retry(&self, connection: &Connection, seen: &Seen) -> bool {
+        let is_same_call = seen.message.name == self.call && self.has_origin_of(seen);
+        is_same_call && seen.reply().is_some() && connection.number != self.connection
+    }
+
+    fn has_origin_of(&self, seen: &Seen) -> bool {
+        !self.origin.frames.is_empty() && seen.origin == self.origin
     }
 
     /// A delay has opened a race if another connection writes meanwhile, and the delayed caller then does the same.
@@ -141,6 +154,7 @@ impl Strike {
             overtaken_by: course.overtaken_by.clone(),
             repeated_write: course.repeated_write.clone(),
             resent_write: course.resent_write.clone(),
+            was_retried: course.was_retried,
             raced_write: course.raced_write.clone(),
         }
     }

@@ -18,6 +18,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(204)
         self.end_headers()
 
+    def do_PUT(self):
+        is_taken = self.path in orders
+        orders.extend([] if is_taken else [self.path])
+        self.send_response(409 if is_taken else 201)
+        self.end_headers()
+
     def do_GET(self):
         count = orders.count(self.path)
         self.send_response(200)

@@ -27,6 +27,27 @@ fn only_a_write_that_took_effect_too_often_is_a_duplicate_and_a_skip_is_no_pass(
 }
 
 #[test]
+fn a_refused_retry_is_a_false_error_only_if_the_caller_gets_it() {
+    let lost = r#"{ action = "lose-reply", call = "PUT /orders/#" }"#;
+    side_by_side(
+        [("FalseError", 1, "false-error"), ("KnowsItsRetry", 0, "passed")],
+        |(class, code, said)| {
+            let Some(project) = orders() else { return };
+            project.with_call_faults(lost, &format!("{TESTS}.{class}")).expect(code, &[said]);
+        },
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_a_hunt_does_not_accuse_a_test_whose_clock_a_restart_outlasts() {
+    let Some(project) = orders() else { return };
+    project
+        .run(&format!("hunt campaign.toml --jobs 4 {TESTS}.Hasty"))
+        .expect(2, &["own clock", "findings: 0;"]);
+}
+
+#[test]
 fn a_delay_is_a_violation_if_it_opens_a_race_and_not_if_it_outlasts_a_deadline() {
     let delay = r#"{ action = "delay-reply", call = "GET /orders/#" }"#;
     side_by_side([("Race", 1, "another connection"), ("Deadline", 2, "outlasted")], |(class, code, said)| {
@@ -37,9 +58,9 @@ fn a_delay_is_a_violation_if_it_opens_a_race_and_not_if_it_outlasts_a_deadline()
 
 #[test]
 fn under_random_faults_an_assertion_that_fails_of_a_duplicate_is_a_violation() {
-    let fault = r#"{ at = "0s", for = "5s", fault.connections = { nodes = "n1", mode.reset = "30%" } }"#;
+    let fault = r#"{ at = "0s", for = "5s", fault.connections = { nodes = "n1", mode.reset = "50%" } }"#;
     side_by_side(
-        [("Retries", 1, "ran it twice"), ("Deadline", 0, "after healing")],
+        [("KeepsRetrying", 1, "ran it twice"), ("Deadline", 0, "after healing")],
         |(class, code, said)| {
             let Some(project) = orders() else { return };
             let flags = format!("--time-limit 6s --set 'schedule=[{fault}]'");

@@ -1,5 +1,6 @@
 """Tests of an application that uses the server of counter.py. Each class has one bug, or is correct but awkward."""
 
+import contextlib
 import http.client
 import os
 import random
@@ -14,10 +15,24 @@ class OrderUnavailableError(Exception):
     pass
 
 
+class OrderTakenError(Exception):
+    pass
+
+
 def call(method: str, path: str) -> bytes:
     connection = http.client.HTTPConnection(os.environ["JOBS_URL"], timeout=30)
     connection.request(method, path)
-    return connection.getresponse().read()
+    response = connection.getresponse()
+    if response.status == http.client.CONFLICT:
+        raise OrderTakenError
+    return response.read()
+
+
+def insist(method: str, path: str) -> bytes:
+    while True:
+        with contextlib.suppress(ConnectionError):
+            return call(method, path)
+        time.sleep(0.01)
 
 
 def retried(method: str, path: str) -> bytes:
@@ -96,6 +111,41 @@ class Retries(unittest.TestCase):
             path = new_order()
             retried("POST", path)
             self.assertEqual(retried("GET", path), b"1")
+
+
+class KeepsRetrying(unittest.TestCase):
+    """Random faults cannot fail it with an error, and one run has enough writes that some are duplicated."""
+
+    def test(self) -> None:
+        paths = [new_order() for _ in range(40)]
+        for path in paths:
+            insist("POST", path)
+        for path in paths:
+            self.assertEqual(insist("GET", path), b"1")
+
+
+class FalseError(unittest.TestCase):
+    def test(self) -> None:
+        insist("PUT", new_order())
+
+
+class KnowsItsRetry(unittest.TestCase):
+    """It takes a conflict for the success of its own first attempt, and expects one for a second order."""
+
+    def test(self) -> None:
+        path = new_order()
+        with contextlib.suppress(OrderTakenError):
+            insist("PUT", path)
+        self.assertEqual(call("GET", path), b"1")
+        with self.assertRaises(OrderTakenError):
+            call("PUT", path)
+
+
+class Hasty(unittest.TestCase):
+    def test(self) -> None:
+        began = time.monotonic()
+        insist("GET", "/health")
+        self.assertLess(time.monotonic() - began, 1)
 
 
 class LateAndRandom(unittest.TestCase):

@@ -233,6 +233,12 @@ impl<'e> Evidence<'e> {
                 ),
                 Outcome::Undecided,
             ),
+            ErrorKind::Assertion if self.has_held_up_background() => doubt(
+                format!(
+                    "{failed}, after its background work had lost the server; that work may be late rather than lost"
+                ),
+                Outcome::Undecided,
+            ),
             ErrorKind::Assertion => violation("assertion", or_late),
             // The test has waited in vain for a worker.
             ErrorKind::Timeout if self.has_workers => violation("assertion", or_late),
@@ -270,14 +276,28 @@ impl<'e> Evidence<'e> {
     /// Whether the command has waited for its own reply, or has timed out and retried, and no other connection has raced
     /// with it. The test's own clock then explains its failure. A lost reply shows what the retry alone does.
     fn has_only_cost_time(&self) -> bool {
+        let has_retried = |hit: &Hit| hit.was_retried || hit.resent_write.is_some();
         let has_waited = |hit: &Hit| match hit.fault.action {
-            Action::DelayReply => !hit.has_given_up || hit.resent_write.is_some(),
-            Action::Silence => hit.resent_write.is_some(),
+            Action::DelayReply => !hit.has_given_up || has_retried(hit),
+            Action::Silence => has_retried(hit),
             _ => false,
         };
         self.hits
             .iter()
             .any(|hit| hit.fault.caller == COMMAND && has_waited(hit) && hit.raced_write.is_none())
+    }
+
+    /// Whether the server stopped at a call that the failed test did not wait for. No pause can give such work more time,
+    /// since it runs in the command's own process.
+    fn has_held_up_background(&self) -> bool {
+        let Some(failure) = Reason::of(&self.runs[0]).and_then(|reason| reason.failure) else { return false };
+        let mut stops = self.hits.iter().filter(|hit| hit.fault.action.stops_server());
+        stops.any(|hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames))
+    }
+
+    /// What identifies the line at which the run with the faults has failed an assertion.
+    pub fn failed_assertion(&self) -> Option<String> {
+        Reason::of(&self.runs[0]).filter(|reason| reason.error.kind == ErrorKind::Assertion)?.place()
     }
 
     /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.

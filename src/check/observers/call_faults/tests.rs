@@ -19,6 +19,7 @@ fn hit(action: Action) -> Hit {
         overtaken_by: None,
         repeated_write: None,
         resent_write: None,
+        was_retried: false,
         raced_write: None,
     }
 }
@@ -145,6 +146,7 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
     let gave_up = Hit { has_given_up: true, ..delayed };
     expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
     expect(&gave_up, &recovers(Connection), Valid, None);
+    expect(&Hit { was_retried: true, ..gave_up.clone() }, &recovers(Assertion), Unknown, None);
     let retried = Hit { resent_write: Some("SADD".into()), ..gave_up };
     expect(&retried, &recovers(Assertion), Unknown, None);
     let after = |action| Hit { fault: CallFault::at(action, COMMAND, "SADD"), ..retried.clone() };
@@ -152,6 +154,23 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
     expect(&after(Action::LoseReply), &recovers(Assertion), Invalid, Some("assertion"));
     let twice = Hit { repeated_write: Some("SADD".into()), ..retried };
     expect(&twice, &recovers(Assertion), Invalid, Some("duplicate-write"));
+}
+
+#[test]
+fn a_restart_accuses_a_test_only_of_a_call_that_it_has_waited_for() {
+    let at = |action, frames: &[&str]| Hit {
+        fault: CallFault::at(action, COMMAND, "LREM active"),
+        origin: Origin { frames: frames.iter().map(|frame| (*frame).into()).collect(), ..Origin::default() },
+        ..hit(action)
+    };
+    let mut runs = recovers(Assertion);
+    let chain = vec![TestError { message: "1 task is still active".into(), ..TestError::default() }];
+    runs[0].tests.failures =
+        vec![Failure { chain, frames: vec!["queue_test.go:40".into()], ..Failure::default() }];
+    expect(&at(Action::Restart, &["queue.go:7", "queue_test.go:31"]), &runs, Invalid, Some("assertion"));
+    expect(&at(Action::Restart, &[]), &runs, Invalid, Some("assertion"));
+    expect(&at(Action::Restart, &["queue.go:7"]), &runs, Unknown, None);
+    expect(&at(Action::LoseRequest, &["queue.go:7"]), &runs, Invalid, Some("assertion"));
 }
 
 #[test]

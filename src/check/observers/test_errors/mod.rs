@@ -121,6 +121,8 @@ fn own_kind(error: &TestError) -> ErrorKind {
         Some(kind) => kind,
         // A message of the test is judged as a whole.
         None if error.types.is_empty() && !error.is_from_socket => ErrorKind::Other,
+        // The plugin sees whether a socket has caused it.
+        None if types::is_plain_javascript(error) => words::of_possible_timeout(&error.message),
         None if types::is_vague(error) => words::of_error(&error.message),
         None => ErrorKind::Other,
     }

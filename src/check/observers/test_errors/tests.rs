@@ -66,6 +66,7 @@ fn a_code_says_more_than_a_type() {
         expect(&[with_code(code)], kind);
     }
     expect(&[TestError { is_from_socket: true, ..error("Error", "no such luck") }], Connection);
+    expect(&[error("Error", "connection refused")], Other);
 }
 
 #[test]

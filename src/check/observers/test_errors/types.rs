@@ -58,7 +58,11 @@ pub(super) fn kind(error: &TestError) -> Option<ErrorKind> {
     }
 }
 
-/// Whether it has no base types, like a plain `Error` of JavaScript, the errors of Go, and those in JUnit XML.
+pub(super) fn is_plain_javascript(error: &TestError) -> bool {
+    error.types == ["Error"]
+}
+
+/// Whether it has no base types, like the errors of Go.
 pub(super) fn is_vague(error: &TestError) -> bool {
     error.types.len() <= 1
 }

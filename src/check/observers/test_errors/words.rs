@@ -70,11 +70,14 @@ pub(super) fn of_error(message: &str) -> ErrorKind {
         ErrorKind::Connection
     } else if PROGRAMMING.is_match(message) {
         ErrorKind::Programming
-    } else if TIMEOUT.is_match(message) {
-        ErrorKind::Timeout
     } else {
-        ErrorKind::Other
+        of_possible_timeout(message)
     }
+}
+
+/// Only its text tells that an error without a type comes from a timer.
+pub(super) fn of_possible_timeout(message: &str) -> ErrorKind {
+    if TIMEOUT.is_match(message) { ErrorKind::Timeout } else { ErrorKind::Other }
 }
 
 /// Whether an assertion is about a status with which the application's own server may report that its database is down.

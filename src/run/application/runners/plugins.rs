@@ -53,6 +53,8 @@ pub(in crate::run) struct Plugins {
     directory: PathBuf,
     project: PathBuf,
     has_selection: bool,
+    /// Under its permission model, Node.js would die of a plugin that it may not read.
+    has_node_permissions: bool,
     /// `None` unless the application may run Go.
     go_flags: Option<String>,
     /// `None` unless it may run Java, and the plugin could be built.
@@ -76,6 +78,7 @@ impl Plugins {
             directory,
             project,
             has_selection: !application.tests.is_empty(),
+            has_node_permissions: mentions(application, &["--permission", "--experimental-permission"]),
             go_flags,
             java_options,
         })
@@ -98,7 +101,9 @@ impl Plugins {
         }
         environment.prepend("PYTHONPATH", &text(&self.directory.join("python")), ":");
         let preload = serde_json::json!(text(&self.directory.join("node/preload.cjs")));
-        environment.prepend("NODE_OPTIONS", &format!("--require {preload}"), " ");
+        if !self.has_node_permissions {
+            environment.prepend("NODE_OPTIONS", &format!("--require {preload}"), " ");
+        }
         if let Some(flags) = &self.go_flags {
             environment.prepend("GOFLAGS", flags, " ");
         }
@@ -112,7 +117,7 @@ impl Plugins {
     }
 }
 
-/// Whether the command or a worker names one of these programs.
+/// Whether the command or a worker names one of these programs or flags.
 fn mentions(application: &Application, programs: &[&str]) -> bool {
     let of_workers =
         application.worker.values().flat_map(|worker| &worker.command).flat_map(WorkerCommand::words);

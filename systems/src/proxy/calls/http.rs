@@ -157,11 +157,12 @@ impl Http {
 
     fn answer(&mut self, code: u16, shape: Shape) -> Option<Found> {
         let (mut found, awaited) = self.pending.reply(shape)?;
+        let Awaited::Write { digest, is_idempotent } = awaited else { return Some(found) };
+        let digest = digest.finish();
+        found.request = Some(digest);
         // A form that was accepted redirects to its result.
-        if let Awaited::Write { digest, is_idempotent } = awaited
-            && matches!(code, 200..=299 | 302 | 303)
-        {
-            let write = Write { call: found.name.clone(), digest: digest.finish(), is_idempotent };
+        if matches!(code, 200..=299 | 302 | 303) {
+            let write = Write { call: found.name.clone(), digest, is_idempotent };
             found.effect = Effect::Committed(vec![write]);
         }
         Some(found)
