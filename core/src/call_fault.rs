@@ -201,11 +201,19 @@ pub struct Hit {
     pub repeated_write: Option<String>,
     /// The write that the server had committed, and that the same call in the code then sent again, as a driver's retry does.
     pub resent_write: Option<String>,
-    /// Whether the same call in the code got a reply after the caller had given up, as when a driver retries.
-    #[serde(default)]
-    pub was_retried: bool,
+    /// After what time the same call in the code had a reply on another connection, as when a driver retries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retried_after_ms: Option<u64>,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
+}
+
+impl Hit {
+    /// For how long a stopped server has kept the command from a call that then succeeded.
+    pub fn held_up_ms(&self) -> Option<u64> {
+        let is_at_command = self.fault.action.stops_server() && self.fault.caller == COMMAND;
+        self.retried_after_ms.filter(|_| is_at_command && self.repeated_write.is_none())
+    }
 }
 
 /// A message of a caller that has had a fault.

@@ -25,10 +25,12 @@ pub enum Phase {
     Healed,
     /// After it has failed with the old workers, which were then restarted.
     NewWorkers,
+    /// With the server merely out of reach instead of stopped, to tell whether the test has failed by its own clock.
+    Control,
 }
 
 impl Phase {
-    const ALL: [Phase; 4] = [Phase::Before, Phase::Faults, Phase::Healed, Phase::NewWorkers];
+    const ALL: [Phase; 5] = [Phase::Before, Phase::Faults, Phase::Healed, Phase::NewWorkers, Phase::Control];
 
     fn name(self) -> &'static str {
         match self {
@@ -36,6 +38,7 @@ impl Phase {
             Phase::Faults => "faults",
             Phase::Healed => "healed",
             Phase::NewWorkers => "new-workers",
+            Phase::Control => "control",
         }
     }
 }

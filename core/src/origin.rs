@@ -50,10 +50,10 @@ impl Origin {
         self.test.as_deref().filter(|_| self.phase == Some(TestPhase::Call))
     }
 
-    /// Whether its stack is known, and has none of the files of that other one. It then ran beside it, not below it.
+    /// Whether it was sent during a test, with none of the files of that test's stack. It then ran beside the test.
     pub fn is_apart_from(&self, frames: &[String]) -> bool {
         let is_shared = |own: &String| frames.iter().any(|other| path_of(own) == path_of(other));
-        !self.frames.is_empty() && !frames.is_empty() && !self.frames.iter().any(is_shared)
+        self.test.is_some() && !frames.is_empty() && !self.frames.iter().any(is_shared)
     }
 
     /// The way through the code that has led to the call. Tests that take the same way through the application share it.

@@ -80,6 +80,12 @@ pub struct TestReport {
     /// How many have passed or failed.
     pub ran: u64,
     pub skipped: u64,
+    /// The tests by name, skipped ones included. Only a trial's first run lists them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+    /// The selected tests that the runner does not have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
     /// The first ones, in the order in which they happened.
     pub failures: Vec<Failure>,
     /// Whether a later attempt may have passed the tests that failed.

@@ -32,11 +32,18 @@ pub fn render(content: &Content) -> Markup {
             }
         }
     };
+    let tests = content.runs.first().map_or(&[][..], |(run, _)| &run.tests.names);
     html! {
         @if !content.runs.is_empty() {
             section #runs {
                 h2 { "Runs of the command" }
                 (table(None, None, &[("from", true), ("event", false), ("result", false)], body))
+                @if !tests.is_empty() {
+                    details {
+                        summary { "The tests of the first run (" (tests.len()) ")" }
+                        pre { @for name in tests { (Visible(name)) "\n" } }
+                    }
+                }
                 p.soft { "The whole output is in " a href="../logs/command/output.log" { "logs/command/output.log" } "." }
             }
         }
@@ -89,6 +96,7 @@ fn run_cells(first: &CommandRun, last: u64) -> Markup {
         Phase::Faults => ", with faults",
         Phase::Healed => ", after healing",
         Phase::NewWorkers => ", with restarted workers",
+        Phase::Control => ", with the server merely out of reach",
     };
     let is_decisive = first.failure.is_some() && first.phase != Phase::Faults;
     html! {

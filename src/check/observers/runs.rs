@@ -1,5 +1,6 @@
 //! What the runs of one trial show when they are compared with each other.
 
+use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, Phase};
 
 /// How a run that has passed falls short of the others, as a predicate. Tests often skip themselves if the server is
@@ -12,6 +13,10 @@ pub(super) fn shortfall<'r>(
     let most = passed.map(|other| other.tests.ran).max().unwrap_or(0);
     match (run.tests.ran, run.tests.skipped) {
         _ if run.failure.is_some() => None,
+        _ if let Some(name) = run.tests.missing.first() => Some(format!(
+            "did not run the selected test {} (the report lists the names of the tests)",
+            code(name)
+        )),
         (0, 1) => Some("skipped its only test".into()),
         (0, skipped @ 2..) => Some(format!("skipped all its {skipped} tests")),
         (ran, _) if ran < most => Some(format!("ran only {ran} of its {most} tests")),

@@ -20,6 +20,8 @@ const RESTART_TIME: Duration = Duration::from_secs(1);
 const FAILOVER_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the command goes on after the last fault, before `patience` holds it. It must not be held within its own call.
 const REACTION_TIME: Duration = Duration::from_millis(500);
+/// A control lasts this much longer, so that it outlasts any deadline that the stop has outlasted.
+const CONTROL_MARGIN: Duration = Duration::from_millis(200);
 const POLL: Duration = Duration::from_millis(20);
 
 /// The call faults of a running trial.
@@ -59,6 +61,18 @@ impl Armed {
         while self.is_holding.get() {
             sleep(POLL).await;
         }
+    }
+
+    /// Arms the faults once more if a stopped server has held up the command, and returns whether one has. The server now
+    /// stays up, and is only out of reach for as long.
+    pub fn arm_control(&self) -> bool {
+        let hits = self.faults.disarm().hits;
+        let held_up = hits.iter().enumerate().find_map(|(at, hit)| Some((at, hit.held_up_ms()?)));
+        let Some((stop, ms)) = held_up else { return false };
+        let mut faults = Vec::from_iter(hits[..=stop].iter().map(|hit| hit.fault.clone()));
+        faults[stop].action = Action::LoseRequest;
+        self.faults.arm(faults, Duration::from_millis(ms) + CONTROL_MARGIN);
+        true
     }
 
     /// Ends the delays and silences. A server is down for its whole time.

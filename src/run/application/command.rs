@@ -171,6 +171,8 @@ impl Command {
             exit,
             events: self.events.take_results(),
             junit: reports.after_run(),
+            selection: &self.application.tests,
+            is_first_run: number == 1,
             printed: &printed,
             find: &|path| self.files.path(&self.project.join(path)),
         };

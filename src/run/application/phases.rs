@@ -159,12 +159,8 @@ impl Driver<'_> {
         if !is_ready || self.run(Phase::Faults, Duration::ZERO)? == End::Interrupted {
             return Ok(End::Interrupted);
         }
-        let is_healed = self.wait(async |application| {
-            application.armed.end_on_connections();
-            application.armed.await_end().await;
-            application.armed.await_release().await;
-        })?;
-        if !is_healed {
+        let has_failed = !self.has_passed();
+        if !self.end_call_faults()? {
             return Ok(End::Interrupted);
         }
         let auditor = Auditor::of(self.trial);
@@ -176,10 +172,29 @@ impl Driver<'_> {
         {
             return Ok(End::Interrupted);
         }
+        let needs_control = has_failed && self.has_passed() && self.application.armed.arm_control();
+        if needs_control && self.run_control()? == End::Interrupted {
+            return Ok(End::Interrupted);
+        }
         if !self.wait(async |application| application.note_crash_loops().await)? {
             return Ok(End::Interrupted);
         }
         self.run_checks(auditor)
+    }
+
+    fn run_control(&mut self) -> Result<End, Failed> {
+        let end = self.run(Phase::Control, Duration::ZERO)?;
+        self.application.armed.faults.disarm();
+        Ok(if self.end_call_faults()? { end } else { End::Interrupted })
+    }
+
+    /// Returns false if the trial was interrupted.
+    fn end_call_faults(&mut self) -> Result<bool, Failed> {
+        self.wait(async |application| {
+            application.armed.end_on_connections();
+            application.armed.await_end().await;
+            application.armed.await_release().await;
+        })
     }
 
     /// Runs the command after healing. If it fails twice, new workers show whether the old ones were to blame.

@@ -31,6 +31,8 @@ struct State {
     pending: VecDeque<CallFault>,
     /// How many messages have matched it.
     matches: u64,
+    /// For how long the last fault goes on to hit requests.
+    refusal: Duration,
     strikes: Vec<Strike>,
     announce: UnboundedSender<Strike>,
     is_watching: bool,
@@ -64,6 +66,7 @@ impl CallFaults {
             is_watching: !faults.is_empty(),
             pending: faults.into(),
             matches: 0,
+            refusal: Duration::ZERO,
             strikes: Vec::new(),
             announce,
             connections: 0,
@@ -79,6 +82,16 @@ impl CallFaults {
     /// The faults that have hit so far.
     pub fn strikes(&self) -> Vec<Strike> {
         locked(&self.0).strikes.clone()
+    }
+
+    /// Waits for these faults in a later run of the command. After the last, which must lose a request, all requests of its
+    /// caller are lost for this long.
+    pub fn arm(&self, faults: Vec<CallFault>, refusal: Duration) {
+        let mut state = locked(&self.0);
+        state.pending = faults.into();
+        state.matches = 0;
+        state.refusal = refusal;
+        state.is_watching = true;
     }
 
     /// Lets no further fault hit, and says what has happened up to now.
@@ -131,7 +144,12 @@ impl CallFaults {
 
 impl State {
     fn strike(&mut self, connection: &Connection, seen: &Seen) -> Option<Strike> {
-        let fault = self.pending.front()?;
+        let Some(fault) = self.pending.front() else {
+            let refuses = |last: &&Strike| {
+                last.fault.caller == connection.caller && last.began.elapsed() < self.refusal
+            };
+            return self.strikes.last().filter(refuses).filter(|_| seen.reply().is_none()).cloned();
+        };
         if fault.caller != connection.caller || !seen.is_meant_by(fault) {
             return None;
         }

@@ -36,7 +36,7 @@ struct Course {
     withheld: Vec<Write>,
     repeated_write: Option<String>,
     resent_write: Option<String>,
-    was_retried: bool,
+    retried: Option<Instant>,
     /// Whether another connection has made the same call during a delay.
     has_rival: bool,
     /// The calls whose writes other connections have committed during a delay.
@@ -104,7 +104,9 @@ impl Strike {
             if !has_had_reply && self.is_resent(course, seen) {
                 course.resent_write.get_or_insert(seen.message.name.clone());
             }
-            course.was_retried |= course.has_given_up && self.is_reply_to_retry(connection, seen);
+            if !has_had_reply && self.is_reply_to_retry(connection, seen) {
+                course.retried.get_or_insert_with(Instant::now);
+            }
             if is_delay {
                 self.look_for_race(course, connection, seen);
             }
@@ -124,8 +126,12 @@ impl Strike {
         is_same_call && seen.reply().is_some() && connection.number != self.connection
     }
 
+    /// A driver that waits for a new connection may send from its event loop, so that only the test is known.
     fn has_origin_of(&self, seen: &Seen) -> bool {
-        !self.origin.frames.is_empty() && seen.origin == self.origin
+        if self.origin.frames.is_empty() || seen.origin.frames.is_empty() {
+            return self.origin.body().is_some() && seen.origin.body() == self.origin.body();
+        }
+        seen.origin == self.origin
     }
 
     /// A delay has opened a race if another connection writes meanwhile, and the delayed caller then does the same.
@@ -154,7 +160,7 @@ impl Strike {
             overtaken_by: course.overtaken_by.clone(),
             repeated_write: course.repeated_write.clone(),
             resent_write: course.resent_write.clone(),
-            was_retried: course.was_retried,
+            retried_after_ms: course.retried.map(ms),
             raced_write: course.raced_write.clone(),
         }
     }

@@ -19,6 +19,7 @@ fn only_a_write_that_took_effect_too_often_is_a_duplicate_and_a_skip_is_no_pass(
         ("OwnError", 1, "the server ran it twice"),
         ("TwiceOnPurpose", 2, "if that is allowed"),
         ("Skips", 2, "ran only 1 of its 2 tests"),
+        ("KnownToFail", 2, "skipped its only test"),
     ];
     side_by_side(cases, |(class, code, said)| {
         let Some(project) = orders() else { return };
@@ -39,12 +40,10 @@ fn a_refused_retry_is_a_false_error_only_if_the_caller_gets_it() {
 }
 
 #[test]
-#[ignore = "slow: .ci/full runs it"]
-fn full_only_a_hunt_does_not_accuse_a_test_whose_clock_a_restart_outlasts() {
+fn a_test_whose_clock_a_restart_outlasts_is_not_accused() {
     let Some(project) = orders() else { return };
-    project
-        .run(&format!("hunt campaign.toml --jobs 4 {TESTS}.Hasty"))
-        .expect(2, &["own clock", "findings: 0;"]);
+    let restart = r#"{ action = "restart", call = "GET /health" }"#;
+    project.with_call_faults(restart, &format!("{TESTS}.Hasty")).expect(2, &["that much delay"]);
 }
 
 #[test]
@@ -84,6 +83,22 @@ fn neither_skips_nor_other_files_hide_that_nothing_has_passed() {
         project.write("test_it.py", &suite(body));
         project.test("", &format!("{ASK} count; {script}")).expect(2, &[said]);
     });
+}
+
+#[test]
+fn the_report_lists_the_tests_and_a_mistyped_selection_is_no_pass() {
+    side_by_side(
+        [("test_with_server", 0, "passed"), ("test_with_sever", 2, "did not run")],
+        |(test, code, said)| {
+            let Some(project) = orders() else { return };
+            let selection =
+                format!(r#"'application.tests=["orders.Skips.test_always", "orders.Skips.{test}"]'"#);
+            project.run(&format!("test campaign.toml --set {selection} {TESTS}")).expect(code, &[said]);
+            let page =
+                std::fs::read_to_string(project.store.latest().join("report/index.html")).expect("a report");
+            assert!(page.contains("<pre>orders.Skips.test_always\n"));
+        },
+    );
 }
 
 #[test]

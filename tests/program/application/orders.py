@@ -148,6 +148,13 @@ class Hasty(unittest.TestCase):
         self.assertLess(time.monotonic() - began, 1)
 
 
+class KnownToFail(unittest.TestCase):
+    @unittest.expectedFailure
+    def test(self) -> None:
+        retried("POST", new_order())
+        self.fail()
+
+
 class LateAndRandom(unittest.TestCase):
     """The careless write comes after 25 careful ones, and all have a random word in their paths and messages."""
 

@@ -54,8 +54,6 @@ enum Purpose {
     },
     /// Its command is paused after the fault, to tell late from lost.
     Wait(Suspect),
-    /// Its reply is merely delayed, to tell whether the test has failed by its own clock.
-    Control(Suspect),
     RepeatAlone(Suspect),
 }
 
@@ -246,26 +244,6 @@ impl<'a> Sweep<'a> {
     }
 
     fn suspect(&mut self, suspect: Suspect) {
-        match suspect.control() {
-            Some(faults) => {
-                let trial = suspect.row.trial;
-                self.due.push_back((trial, Job { faults, purpose: Purpose::Control(suspect) }));
-            }
-            None => self.await_confirmation(suspect),
-        }
-    }
-
-    fn after_control(&mut self, row: &Row, suspect: Suspect) -> Option<Row> {
-        if suspect.is_of_clock(row) {
-            return Some(
-                suspect.doubt("probably the test's own clock, since a mere delay fails the same line"),
-            );
-        }
-        self.await_confirmation(suspect);
-        None
-    }
-
-    fn await_confirmation(&mut self, suspect: Suspect) {
         if !self.suspects.has_like(&suspect.row) {
             message!(
                 "possible violation, which a trial on its own must confirm: {}",
@@ -292,7 +270,7 @@ impl Trials for Sweep<'_> {
         let plan = match job.purpose {
             Purpose::Record | Purpose::RecordBesideAnother => self.plans.recording(trial)?,
             Purpose::Wait(_) => self.plans.with_faults(trial, &job.faults, Some(PATIENCE), rows)?,
-            Purpose::Try { .. } | Purpose::Control(_) | Purpose::RepeatAlone(_) => {
+            Purpose::Try { .. } | Purpose::RepeatAlone(_) => {
                 self.plans.with_faults(trial, &job.faults, None, rows)?
             }
         };
@@ -320,7 +298,6 @@ impl Trials for Sweep<'_> {
             Purpose::RecordBesideAnother => Vec::from_iter(self.after_parallel_recording(row, earlier)),
             Purpose::Try { may_retry } => Vec::from_iter(self.after_try(row, job, may_retry, earlier)),
             Purpose::Wait(suspect) => Vec::from_iter(self.after_waiting(row, suspect, earlier)),
-            Purpose::Control(suspect) => Vec::from_iter(self.after_control(&row, suspect)),
             Purpose::RepeatAlone(suspect) => self.suspects.settle(suspect, &row),
         }
     }
@@ -328,9 +305,7 @@ impl Trials for Sweep<'_> {
     fn unsettled(&self) -> Vec<&Row> {
         let jobs = self.due.iter().map(|(_, job)| job).chain(self.running.values().map(|(job, _)| job));
         let repeated = jobs.filter_map(|job| match &job.purpose {
-            Purpose::Wait(suspect) | Purpose::Control(suspect) | Purpose::RepeatAlone(suspect) => {
-                Some(&suspect.row)
-            }
+            Purpose::Wait(suspect) | Purpose::RepeatAlone(suspect) => Some(&suspect.row),
             _ => None,
         });
         repeated.chain(self.suspects.rows()).collect()

@@ -7,7 +7,6 @@ use crate::check::observers::call_faults::Swept;
 use crate::store::results::sweep::recordings;
 use crate::store::results::{Ending, Row, Rows};
 use elenchus_core::application_call::ApplicationCall;
-use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -30,23 +29,6 @@ impl Suspect {
             signatures(again).iter().any(|other| other == own || again.is_of_family(other, family))
         };
         again.end == Ending::Invalid && signatures(&self.row).iter().any(is_related)
-    }
-
-    /// Its faults with a mere delay in place of the server's stop, if time alone may have failed its test.
-    pub fn control(&self) -> Option<Vec<CallFault>> {
-        let may_be_of_clock =
-            |swept: &&Swept| swept.failed_assertion.is_some() && swept.repeated_write.is_none();
-        let faults = &self.row.sweep.as_ref().filter(may_be_of_clock)?.faults;
-        let stop = faults.iter().position(|fault| fault.action.stops_server() && fault.caller == COMMAND)?;
-        let mut control = faults[..=stop].to_vec();
-        control[stop].action = Action::DelayReply;
-        Some(control)
-    }
-
-    /// Whether a trial with those faults has failed the same assertion, and has shown no bug.
-    pub fn is_of_clock(&self, control: &Row) -> bool {
-        let assertion = |row: &Row| row.sweep.as_ref()?.failed_assertion.clone();
-        control.end == Ending::Unknown && assertion(control) == assertion(&self.row)
     }
 
     /// Its result stands.

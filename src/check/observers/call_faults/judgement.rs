@@ -9,12 +9,14 @@ use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
 use elenchus_core::call_fault::{Action, Hit};
 use elenchus_core::code_span::code;
-use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind};
+use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::origin::Role;
 use elenchus_core::verdict::Validity;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
 const PROMPT_MS: u64 = 1_500;
+/// A run that takes this much longer than usual has waited for something.
+const WAITING_MS: u64 = 2_000;
 /// The class of a step that was not carried out, or whose result is missing. It cannot be accepted.
 pub(super) const UNFINISHED: &str = "unfinished";
 
@@ -222,6 +224,13 @@ impl<'e> Evidence<'e> {
                 let outcome = if self.has_workers { Outcome::FailedOrLate } else { Outcome::Undecided };
                 doubt(format!("{failed}, while the fault was still in force"), outcome)
             }
+            _ if self.has_held_up_background() => doubt(
+                format!(
+                    "{failed}, but the fault hit work in its own process, which may be late rather than lost; to tell, \
+                     raise the test's deadline, or start that work with --worker"
+                ),
+                Outcome::Undecided,
+            ),
             _ if has_duplicate => violation("duplicate-write", or_late),
             ErrorKind::Other if self.has_false_error() => violation("false-error", Outcome::Failed),
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
@@ -233,9 +242,9 @@ impl<'e> Evidence<'e> {
                 ),
                 Outcome::Undecided,
             ),
-            ErrorKind::Assertion if self.has_held_up_background() => doubt(
+            ErrorKind::Assertion if self.may_be_of_clock() => doubt(
                 format!(
-                    "{failed}, after its background work had lost the server; that work may be late rather than lost"
+                    "{failed}, after it had waited for the server, and no run shows that it can bear that much delay"
                 ),
                 Outcome::Undecided,
             ),
@@ -276,7 +285,8 @@ impl<'e> Evidence<'e> {
     /// Whether the command has waited for its own reply, or has timed out and retried, and no other connection has raced
     /// with it. The test's own clock then explains its failure. A lost reply shows what the retry alone does.
     fn has_only_cost_time(&self) -> bool {
-        let has_retried = |hit: &Hit| hit.was_retried || hit.resent_write.is_some();
+        let has_retried =
+            |hit: &Hit| hit.has_given_up && hit.retried_after_ms.is_some() || hit.resent_write.is_some();
         let has_waited = |hit: &Hit| match hit.fault.action {
             Action::DelayReply => !hit.has_given_up || has_retried(hit),
             Action::Silence => has_retried(hit),
@@ -287,17 +297,28 @@ impl<'e> Evidence<'e> {
             .any(|hit| hit.fault.caller == COMMAND && has_waited(hit) && hit.raced_write.is_none())
     }
 
-    /// Whether the server stopped at a call that the failed test did not wait for. No pause can give such work more time,
-    /// since it runs in the command's own process.
+    /// Whether a fault has hit work that runs beside the failed test, and has stopped the server or made the test wait. No
+    /// pause can give such work more time, since it runs in the command's own process.
     fn has_held_up_background(&self) -> bool {
         let Some(failure) = Reason::of(&self.runs[0]).and_then(|reason| reason.failure) else { return false };
-        let mut stops = self.hits.iter().filter(|hit| hit.fault.action.stops_server());
-        stops.any(|hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames))
+        let is_background =
+            |hit: &&Hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames);
+        let has_stopped = |hit: &Hit| hit.fault.action.stops_server() && self.duplicate().is_none();
+        self.hits.iter().filter(is_background).any(|hit| has_stopped(hit) || self.waited_ms(hit) > WAITING_MS)
     }
 
-    /// What identifies the line at which the run with the faults has failed an assertion.
-    pub fn failed_assertion(&self) -> Option<String> {
-        Reason::of(&self.runs[0]).filter(|reason| reason.error.kind == ErrorKind::Assertion)?.place()
+    /// How much longer than usual the run has gone on after a fault was over.
+    fn waited_ms(&self, hit: &Hit) -> u64 {
+        let usual =
+            self.runs.iter().find(|run| run.failure.is_none()).map(|run| run.took).unwrap_or_default();
+        let surplus_ms = self.runs[0].took.saturating_sub(usual).as_millis() as u64;
+        hit.lasted_ms.map_or(0, |lasted| surplus_ms.min(hit.before_end_ms).saturating_sub(lasted))
+    }
+
+    /// Whether a stopped server has cost the command time, and no control run has passed after waiting as long.
+    fn may_be_of_clock(&self) -> bool {
+        let has_passed = |run: &CommandRun| run.phase == Phase::Control && run.failure.is_none();
+        self.hits.iter().any(|hit| hit.held_up_ms().is_some()) && !self.runs.iter().any(has_passed)
     }
 
     /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.

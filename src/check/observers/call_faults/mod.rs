@@ -48,9 +48,6 @@ pub struct Swept {
     /// The write that the server ran twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated_write: Option<String>,
-    /// The test and the line whose assertion has failed in the command's first run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failed_assertion: Option<String>,
     /// The servers outside the trial that the application has reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub destinations: Vec<String>,
@@ -186,7 +183,6 @@ impl CallFaultVerdict {
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
         swept.repeated_write = evidence.duplicate().map(Into::into);
-        swept.failed_assertion = evidence.failed_assertion();
         let verdict = self.verdict(&evidence.story(), judgements);
         let Some(family) = evidence.family().filter(|_| verdict.validity == Validity::Invalid) else {
             return verdict;

@@ -19,7 +19,7 @@ fn hit(action: Action) -> Hit {
         overtaken_by: None,
         repeated_write: None,
         resent_write: None,
-        was_retried: false,
+        retried_after_ms: None,
         raced_write: None,
     }
 }
@@ -146,7 +146,7 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
     let gave_up = Hit { has_given_up: true, ..delayed };
     expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
     expect(&gave_up, &recovers(Connection), Valid, None);
-    expect(&Hit { was_retried: true, ..gave_up.clone() }, &recovers(Assertion), Unknown, None);
+    expect(&Hit { retried_after_ms: Some(3_000), ..gave_up.clone() }, &recovers(Assertion), Unknown, None);
     let retried = Hit { resent_write: Some("SADD".into()), ..gave_up };
     expect(&retried, &recovers(Assertion), Unknown, None);
     let after = |action| Hit { fault: CallFault::at(action, COMMAND, "SADD"), ..retried.clone() };
@@ -157,10 +157,14 @@ fn a_delay_of_the_command_accuses_it_only_if_it_has_opened_a_race() {
 }
 
 #[test]
-fn a_restart_accuses_a_test_only_of_a_call_that_it_has_waited_for() {
+fn work_beside_the_test_may_only_be_late_if_the_fault_has_cost_time() {
     let at = |action, frames: &[&str]| Hit {
         fault: CallFault::at(action, COMMAND, "LREM active"),
-        origin: Origin { frames: frames.iter().map(|frame| (*frame).into()).collect(), ..Origin::default() },
+        origin: Origin {
+            test: Some("TestQueue".into()),
+            frames: frames.iter().map(|frame| (*frame).into()).collect(),
+            ..Origin::default()
+        },
         ..hit(action)
     };
     let mut runs = recovers(Assertion);
@@ -168,9 +172,21 @@ fn a_restart_accuses_a_test_only_of_a_call_that_it_has_waited_for() {
     runs[0].tests.failures =
         vec![Failure { chain, frames: vec!["queue_test.go:40".into()], ..Failure::default() }];
     expect(&at(Action::Restart, &["queue.go:7", "queue_test.go:31"]), &runs, Invalid, Some("assertion"));
-    expect(&at(Action::Restart, &[]), &runs, Invalid, Some("assertion"));
     expect(&at(Action::Restart, &["queue.go:7"]), &runs, Unknown, None);
     expect(&at(Action::LoseRequest, &["queue.go:7"]), &runs, Invalid, Some("assertion"));
+    runs[0].took = std::time::Duration::from_secs(8);
+    expect(&at(Action::LoseReply, &[]), &runs, Unknown, None);
+    expect(&at(Action::LoseReply, &["queue_test.go:31"]), &runs, Invalid, Some("assertion"));
+}
+
+#[test]
+fn a_restart_that_was_waited_for_accuses_only_a_test_that_bears_a_delay() {
+    let fault = CallFault::at(Action::Restart, COMMAND, "GET n");
+    let waited = Hit { fault, retried_after_ms: Some(1_300), ..hit(Action::Restart) };
+    let with_control = |error| [run(Faults, Some(Assertion)), run(Healed, None), run(Phase::Control, error)];
+    expect(&waited, &with_control(None), Invalid, Some("assertion"));
+    expect(&waited, &with_control(Some(Assertion)), Unknown, None);
+    expect(&waited, &recovers(Assertion), Unknown, None);
 }
 
 #[test]

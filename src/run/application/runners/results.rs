@@ -13,6 +13,7 @@ const FAILURES_MAX: usize = 50;
 /// Only the first error of a run, and the first that no lost connection explains, are ever shown.
 const TRACES_MAX: usize = 10;
 const NAMES_MAX: usize = 100;
+const LISTED_MAX: usize = 20_000;
 const NAME_CHARS_MAX: usize = 200;
 const MESSAGE_CHARS_MAX: usize = 1_000;
 const TRACE_CHARS_MAX: usize = 300;
@@ -25,6 +26,9 @@ pub(in crate::run) struct Sources<'s> {
     pub exit: Option<String>,
     pub events: Vec<TestEvent>,
     pub junit: Written,
+    /// `application.tests`.
+    pub selection: &'s [String],
+    pub is_first_run: bool,
     /// The end of its output.
     pub printed: &'s str,
     /// Leads from a path in the project to the file that the application sees there.
@@ -71,7 +75,11 @@ impl Sources<'_> {
 
         let counted = if reported.tests.is_empty() { &self.junit.tests } else { &reported.tests };
         let skipped = counted.iter().filter(|test| test.outcome == TestOutcome::Skipped).count();
+        let listed = counted.iter().take(if self.is_first_run { LISTED_MAX } else { 0 });
+        let missing = self.selection.iter().filter(|name| reported.lacks(name));
         let mut tests = TestReport {
+            names: listed.map(|test| shown(&test.name, NAME_CHARS_MAX)).collect(),
+            missing: missing.map(|name| shown(name, NAME_CHARS_MAX)).collect(),
             ran: (counted.len() - skipped) as u64,
             skipped: skipped as u64,
             failures: Vec::new(),
@@ -129,6 +137,11 @@ impl Reported {
             }
         }
         reported
+    }
+
+    /// A name also selects the subtests and the parameters that extend it. Without a plugin, all tests have run.
+    fn lacks(&self, name: &str) -> bool {
+        !self.tests.is_empty() && !self.tests.iter().any(|test| test.name.starts_with(name))
     }
 }
 

@@ -93,4 +93,4 @@ class _Reporter:
             suite.end(self._failures, self._is_skipped)
         else:
             # The test's own report follows those of its subtests, and so replaces a subtest's skip.
-            self._is_skipped = report.skipped and not hasattr(report, "wasxfail")
+            self._is_skipped = report.skipped

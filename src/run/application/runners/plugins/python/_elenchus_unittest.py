@@ -145,7 +145,7 @@ class _Observer:
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self.elenchus_result, name)
-        if name not in ("addError", "addFailure", "addSubTest", "addSkip", "addUnexpectedSuccess"):
+        if name not in ("addError", "addFailure", "addSubTest", "addSkip", "addExpectedFailure", "addUnexpectedSuccess"):
             return attribute
 
         def add(test: Any, *details: Any, **keywords: Any) -> Any:
@@ -155,7 +155,7 @@ class _Observer:
         return add
 
     def _note(self, method: str, test: Any, detail: Any) -> None:
-        if method == "addSkip":
+        if method in ("addSkip", "addExpectedFailure"):
             # A skipped subtest does not skip its test.
             vars(self)["elenchus_is_skipped"] |= type(test) is suite.test_class
         elif method == "addUnexpectedSuccess":
