@@ -71,7 +71,9 @@ impl Armed {
         let Some((stop, ms)) = held_up else { return false };
         let mut faults = Vec::from_iter(hits[..=stop].iter().map(|hit| hit.fault.clone()));
         faults[stop].action = Action::LoseRequest;
-        self.faults.arm(faults, Duration::from_millis(ms) + CONTROL_MARGIN);
+        // A concurrent call may have had its reply before the server stopped, and so have passed for the retry.
+        let refusal = Duration::from_millis(ms.max(hits[stop].lasted_ms.unwrap_or(0)));
+        self.faults.arm(faults, refusal + CONTROL_MARGIN);
         true
     }
 

@@ -303,10 +303,7 @@ impl<'e> Evidence<'e> {
         let Some(failure) = Reason::of(&self.runs[0]).and_then(|reason| reason.failure) else { return false };
         let is_background =
             |hit: &&Hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames);
-        // The control run decides about a call that was repeated.
-        let has_stopped = |hit: &Hit| {
-            hit.fault.action.stops_server() && hit.retried_after_ms.is_none() && self.duplicate().is_none()
-        };
+        let has_stopped = |hit: &Hit| hit.fault.action.stops_server() && self.duplicate().is_none();
         self.hits.iter().filter(is_background).any(|hit| has_stopped(hit) || self.waited_ms(hit) > WAITING_MS)
     }
 
