@@ -32,6 +32,7 @@ pub struct Faults {
     beyond: Vec<String>,
     written: Vec<FaultSpec>,
     serving: Vec<NodeId>,
+    are_at_calls: bool,
 }
 
 #[doc(hidden)]
@@ -70,6 +71,13 @@ impl Faults {
     #[must_use]
     pub fn with_serving(self, serving: Vec<NodeId>) -> Faults {
         Faults { serving, ..self }
+    }
+
+    /// Says whether the faults were aimed at an application's calls. Such a fault also counts before the first operation,
+    /// as when it hits a worker that is starting.
+    #[must_use]
+    pub fn at_calls(self, are_at_calls: bool) -> Faults {
+        Faults { are_at_calls, ..self }
     }
 
     /// A warning if all instances that take clients were dead for a while, and operations only succeeded.
@@ -135,7 +143,8 @@ impl Checker for Faults {
         let unhealed: Vec<String> = spans.iter().filter_map(why_unhealed).collect();
         missed.extend(spans.iter().filter(|span| is_command(span, history)).find_map(why_unhealed));
         let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
-        let hit = spans.iter().filter(|span| span.hit_while_open()).count();
+        let counts = |span: &&Span| span.hit_while_open() || self.are_at_calls && span.hit();
+        let hit = spans.iter().filter(counts).count();
         let message_faults = crate::message_faults::intervals(history).len();
         if missed.is_empty() && hit == 0 && !failures.is_empty() {
             missed.push("no fault hit".into());

@@ -50,6 +50,7 @@ impl TrialFaults {
             faults: Faults::new(requested)
                 .with_written_specs(written)
                 .beyond(beyond_assumptions(plan, history))
+                .at_calls(has_call_faults)
                 .with_serving(plan.client_instances()),
             scenarios: plan.scenarios.clone(),
             // In a swarm, the other faults of a trial may keep every scenario from finishing.

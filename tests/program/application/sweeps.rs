@@ -124,6 +124,17 @@ fn full_only_a_failover_at_a_call_replaces_the_leader() {
 }
 
 #[test]
+fn a_restart_while_a_worker_starts_has_hit() {
+    let Some(project) = leases("10") else { return };
+    project.write("work.sh", "python3 leases.py test 2> /dev/null; echo up; exec python3 leases.py worker");
+    let restart = r#"{ action = "restart", caller = "worker", call = "POST /put/#" }"#;
+    let flags = r#"--set 'application.worker.worker={ command = "sh work.sh", ready.log = "up" }'"#;
+    project
+        .with_call_faults(restart, &format!("{flags} -- python3 leases.py test"))
+        .expect(0, &["1 of 1 fault hit"]);
+}
+
+#[test]
 fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
     let kill = r#"{ action = "kill-caller", caller = "worker", call = "POST /take", reply = "value" }"#;
     let patient = "--set 'application.patience=\"14s\"'";
