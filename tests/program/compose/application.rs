@@ -124,9 +124,11 @@ fn gate_only_on_each_engine_other_users_and_containers_cannot_reach_the_servers(
     let listeners = text(&Command::new("ss").args(["-Hltn", "src", gateway]).output().unwrap().stdout);
     let mut ports =
         listeners.split_whitespace().filter_map(|word| word.strip_prefix(gateway)?.strip_prefix(':'));
-    let forwarded = ports.find(|port| *port != "53").expect("the worker has a forwarded port");
     let (worker, network) = (format!("{project}-worker-1"), format!("--network={project}_default"));
-    assert!(answers(&["docker", "exec", &worker], gateway, forwarded));
+    // Podman's DNS server listens there too, and so may a trial that had this subnet a moment ago.
+    let is_forwarded = |port: &&str| *port != "53" && answers(&["docker", "exec", &worker], gateway, port);
+    let forwarded =
+        ports.find(is_forwarded).unwrap_or_else(|| panic!("no port admits the worker: {listeners}"));
     let stranger = ["docker", "run", "--rm", &network, &receipts.name];
     assert!(answers(&stranger, server, "6379") && !answers(&stranger, gateway, forwarded));
 
