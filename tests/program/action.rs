@@ -90,7 +90,8 @@ fn the_action_builds_with_the_rust_that_the_sources_need() {
         RUNNER_TEMP=$PWD GITHUB_PATH=$PWD/path "$0/packaging/action" install"#;
     let output = Command::new("bash").args(["-c", script, SOURCE]).current_dir(&runner.0).output().unwrap();
     expect_code(&output, 0);
-    let (said, version) = (text(&output.stdout), env!("CARGO_PKG_RUST_VERSION"));
+    let said = text(&output.stdout);
+    let version = env!("CARGO_PKG_RUST_VERSION");
     assert!(said.starts_with(&format!("rustup toolchain install {version} ")), "{said}");
     assert!(said.contains(&format!("cargo install with {version}\n")), "{said}");
 }

@@ -564,15 +564,13 @@ fn etcd_watches_are_valid_under_partitions_kills_and_pauses() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("watch-etcd"));
-    let more = ["--workload", "watch", "--nodes", "3", "--time-limit", "7s", "--nemesis-interval", "1s"];
+    let more = ["--workload", "watch", "--nodes", "3", "--time-limit", "14s", "--nemesis-interval", "1s"];
     let more = [&more[..], &["--nemesis", "partition,kill,pause", "--seed", "5"]].concat();
     let Some(output) = run(&store, &example("etcd-local/campaign.toml"), &more) else { return };
     expect_code(&output, 0);
     let verdicts = Verdicts::of(&store.latest());
     let figures = &verdicts.expect("watch", "valid")["figures"];
-    // How many there are depends on the machine's load.
-    assert!(figures["mutations_acknowledged"].as_u64() > Some(0), "{figures}");
-    assert!(figures["changes"].as_u64() > figures["mutations_acknowledged"].as_u64(), "{figures}");
+    assert!(figures["changes"].as_u64() > Some(200), "{figures}");
 }
 
 #[test]

@@ -29,9 +29,10 @@ JOBS_URL = "{ip}:{port.client}"
 
 #[test]
 fn the_address_of_the_leader_follows_it() {
-    let Some(project) = Project::new(User::Myself).filter(|_| is_here("etcd") && is_here("etcdctl")) else {
+    if !is_here("etcd") || !is_here("etcdctl") {
         return;
-    };
+    }
+    let Some(project) = Project::new(User::Myself) else { return };
     let script = r#"leader() {
         until etcdctl --endpoints "$LEADER" endpoint status | grep -E '^[^,]*, [^,]*, [^,]*, [^,]*, true'; do sleep 0.1; done
     }

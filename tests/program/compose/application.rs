@@ -4,7 +4,7 @@ use super::{Campaign, Images, docker, image};
 use crate::common::live::{is_root, turn};
 use crate::common::parallel::all_at_once;
 use crate::common::verdicts::Verdicts;
-use crate::common::{events, is_here, json, text};
+use crate::common::{events, is_here, json, skip, text};
 use std::fs;
 use std::process::Command;
 
@@ -95,7 +95,10 @@ fn gate_only_on_each_engine_a_service_that_loses_a_job_fails_and_one_that_keeps_
 #[test]
 #[ignore = "slow: the gate runs it, also on Podman"]
 fn gate_only_on_each_engine_other_users_and_containers_cannot_reach_the_servers() {
-    let Some(receipts) = Receipts::make("fence").filter(|_| is_root()) else { return };
+    if !is_root() {
+        return skip("root", "only root can connect as another user");
+    }
+    let Some(receipts) = Receipts::make("fence") else { return };
     let mut campaign = receipts.campaign(SAFE, "");
     fs::write(
         campaign.0.0.join("wait.sh"),
@@ -124,7 +127,8 @@ fn gate_only_on_each_engine_other_users_and_containers_cannot_reach_the_servers(
     let listeners = text(&Command::new("ss").args(["-Hltn", "src", gateway]).output().unwrap().stdout);
     let mut ports =
         listeners.split_whitespace().filter_map(|word| word.strip_prefix(gateway)?.strip_prefix(':'));
-    let (worker, network) = (format!("{project}-worker-1"), format!("--network={project}_default"));
+    let worker = format!("{project}-worker-1");
+    let network = format!("--network={project}_default");
     // Podman's DNS server listens there too, and so may a trial that had this subnet a moment ago.
     let is_forwarded = |port: &&str| *port != "53" && answers(&["docker", "exec", &worker], gateway, port);
     let forwarded =
