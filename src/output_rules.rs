@@ -23,17 +23,14 @@ const RAW: [&str; 14] = [
 
 /// The reasons for using one, each with the files that have it.
 const ALLOWED: [(&str, &str); 8] = [
-    (
-        "these are the writers",
-        "src/terminal/mod.rs src/files/mod.rs src/files/output.rs src/store/mod.rs report/src/lib.rs",
-    ),
+    ("these are the writers", "src/terminal/mod.rs src/files/mod.rs src/files/output.rs report/src/lib.rs"),
     (
         "it removes the secrets itself, from a history, a picture or an archive",
         "src/run/event_loop/log.rs src/check/recorded/page.rs report/src/pictures/canvas.rs src/campaigns/bundle/mod.rs",
     ),
     (
         "a campaign or a plan must run again, with the secrets that the user's file has; it withholds the others",
-        "src/plan/stored.rs src/cli/test/mod.rs src/reproduce/replay.rs src/reproduce/shrink/output.rs \
+        "src/plan/stored.rs src/campaigns/examine.rs src/reproduce/replay.rs src/reproduce/shrink/output.rs \
          src/reproduce/shrink/live/campaign.rs src/reproduce/shrink/live/mod.rs src/reproduce/shrink/live/runs.rs \
          src/reproduce/shrink/live/experiment.rs \
          src/reproduce/sql/database.rs src/run/commands/journal.rs src/run/compose/program.rs src/settings/catalogue.rs \
@@ -56,7 +53,10 @@ const ALLOWED: [(&str, &str); 8] = [
         "it writes our own plugins, and the names of tests, which are removed when the trial ends",
         "src/run/application/runners/plugins.rs src/run/application/runners/go.rs src/run/application/runners/jvm.rs",
     ),
-    ("only the parent process or a test reads it", "src/check/process/worker.rs src/files/generated.rs"),
+    (
+        "only another process of this program or a test reads it",
+        "src/check/process/worker.rs src/files/generated.rs src/run/snapshot/mod.rs",
+    ),
 ];
 
 /// The lines of a file that write in a raw way. Tests may.

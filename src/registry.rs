@@ -10,14 +10,14 @@
 mod workloads;
 
 pub use crate::run::site::{MakeSystem, Site};
-pub use crate::run::workload::{ErasedWorkload, erase};
+pub use crate::run::workload::ErasedWorkload;
+pub(crate) use crate::run::workload::erase;
 pub use elenchus_workloads::{Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
 pub use workloads::WorkloadEntry;
 
-use crate::plan::{Testbed, TrialSpec};
+use crate::plan::TrialSpec;
 use crate::settings::{self, Campaign, Impossible};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_reference::protocols::{self, Protocol};
 use elenchus_systems::catalogue::{ENTRIES, Entry};
 use elenchus_systems::described::client::{self, ClientKind};
@@ -155,7 +155,7 @@ impl Registry {
     }
 
     /// The name of the program.
-    pub fn program_name(&self) -> &'static str {
+    pub(crate) fn program_name(&self) -> &'static str {
         self.program
     }
 
@@ -170,7 +170,7 @@ impl Registry {
     }
 
     /// The system of this name.
-    pub fn find_system(&self, name: &str) -> Option<&SystemEntry> {
+    pub(crate) fn find_system(&self, name: &str) -> Option<&SystemEntry> {
         self.systems.iter().find(|entry| entry.name == name)
     }
 
@@ -207,15 +207,6 @@ impl Registry {
             offered.push(Capability::Decide);
         }
         offered
-    }
-}
-
-/// What the clients of a planned trial offer beside [`Registry::capabilities`].
-pub(crate) fn extensions(plan: &TrialSpec) -> Vec<Extension> {
-    match &plan.cluster {
-        Some(cluster) => cluster.client.extensions(),
-        None if plan.testbed() == Testbed::Memory => Extension::COORDINATION.to_vec(),
-        None => Vec::new(),
     }
 }
 
@@ -275,13 +266,13 @@ const SYSTEMS: &[SystemEntry] = &[
 ];
 
 /// The name of the bundled cluster in virtual time.
-pub const SIMULATED: &str = elenchus_core::store::SIMULATED;
+pub(crate) const SIMULATED: &str = elenchus_core::store::SIMULATED;
 
 /// The name of the system that `[cluster]` describes.
-pub const DESCRIBED: &str = "described";
+pub(crate) const DESCRIBED: &str = "described";
 
 /// A prefix that no other trial has, whatever its seed: data that earlier trials left in a cluster is not read.
-pub fn fresh_prefix() -> String {
+pub(crate) fn fresh_prefix() -> String {
     format!("{:012x}", RandomState::new().hash_one("prefix") >> 16)
 }
 

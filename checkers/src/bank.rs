@@ -30,7 +30,7 @@ pub struct BankChecker {
 
 type BankOperation = Operation<BankOp, BankRet>;
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "bank";
 const WRONG_TOTAL: &str = "wrong-total";
 const NEGATIVE_BALANCE: &str = "negative-balance";

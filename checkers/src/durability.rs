@@ -9,7 +9,6 @@
 mod rows;
 mod write_log;
 
-#[doc(hidden)]
 pub use rows::as_registers;
 pub use write_log::WriteLog;
 

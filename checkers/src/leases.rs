@@ -28,6 +28,7 @@ const EXPIRY_GRACE: Duration = Duration::from_secs(30);
 /// Requests over a network take longer than this.
 const LATENCY_MIN: Duration = Duration::from_micros(100);
 
+/// The checker of the `lease` workload.
 pub struct Leases;
 
 /// The operations on one lease, each list in the order of its calls.

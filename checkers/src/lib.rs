@@ -36,7 +36,7 @@
 //! checkers, and [`dot`] draws a verdict's dependency cycles.
 
 pub mod bank;
-pub mod compose;
+mod compose;
 pub mod consensus;
 pub mod consistency;
 pub mod convergence;
@@ -44,7 +44,6 @@ pub mod dot;
 pub mod durability;
 pub mod guarded_set;
 pub mod guide;
-#[doc(hidden)]
 pub mod leases;
 pub mod linearizability;
 pub mod lint;
@@ -52,11 +51,9 @@ pub mod lint;
 pub mod losses;
 pub mod models;
 pub mod recorder;
-#[doc(hidden)]
 pub mod revisions;
 pub mod set_full;
 pub mod states;
-#[doc(hidden)]
 pub mod stored_values;
 #[doc(hidden)]
 pub mod story;
@@ -81,9 +78,8 @@ pub use durability::Durability;
 pub use elenchus_core::verdict::{Validity, Verdict};
 pub use evidence::Evidence;
 pub use faults::Faults;
-pub use health::{
-    availability, crashes, evidence, faults, message_faults, perf, power_failures, progress, recovery, stats,
-};
+pub(crate) use health::message_faults;
+pub use health::{availability, crashes, evidence, faults, perf, power_failures, progress, recovery, stats};
 pub use linearizability::Linearizability;
 pub use perf::Perf;
 pub use progress::Progress;
@@ -94,7 +90,6 @@ pub use set_full::SetFull;
 pub use stats::Stats;
 pub use watch::WatchChecker;
 
-#[doc(hidden)]
 pub use health::exercised;
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ pub struct SetFull {
     is_trial: bool,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "set-full";
 /// The number of anomalies of each class that are described; the others are counted.
 const ANOMALIES_MAX: usize = 8;
@@ -69,7 +69,7 @@ impl SetFull {
     }
 
     /// The verdict if every set contains these elements before the first operation.
-    pub fn judge_from(
+    pub(crate) fn judge_from(
         &self,
         initial: &BTreeSet<Value>,
         operations: &[SetOperation],

@@ -10,7 +10,9 @@ const USUAL_WRITES: &str = "write put cas delete append add add-and-fetch fetch-
 /// What an operation does to the state of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
+    /// It changes nothing.
     Read,
+    /// It may change the state.
     Write,
     /// Neither, such as a watch or the acquisition of a lock.
     Other,

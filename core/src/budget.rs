@@ -64,13 +64,12 @@ impl Budget {
 
     /// The same budget for a check that must show an anomaly of every class, even if finding those takes longer. Some
     /// classes are accepted, so the first few anomalies do not decide the result.
-    #[doc(hidden)]
     pub fn with_every_class(mut self) -> Budget {
         self.needs_every_class = true;
         self
     }
 
-    #[doc(hidden)]
+    /// See [`Budget::with_every_class`].
     pub fn needs_every_class(&self) -> bool {
         self.needs_every_class
     }

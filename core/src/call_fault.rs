@@ -1,8 +1,8 @@
 //! A fault at one call of an application, and what the proxy saw of it (`docs/reference/call-faults.md`).
 
-use crate::application_call::ApplicationCall;
+use crate::application_call::{ApplicationCall, LOCAL_HTTP};
 use crate::code_span::code;
-use crate::command_run::COMMAND;
+use crate::command_run::{COMMAND, CommandRun};
 use crate::fault_log;
 use crate::history::History;
 use crate::note::NoteKind;
@@ -27,10 +27,16 @@ pub enum Action {
     Outage,
     Failover,
     KillCaller,
+    Conflict,
+    ReadOnly,
+    #[serde(rename = "http-429")]
+    Http429,
+    #[serde(rename = "http-503")]
+    Http503,
 }
 
 impl Action {
-    pub const ALL: [Action; 9] = [
+    pub const ALL: [Action; 13] = [
         Action::LoseRequest,
         Action::LoseReply,
         Action::Reset,
@@ -40,6 +46,10 @@ impl Action {
         Action::Outage,
         Action::Failover,
         Action::KillCaller,
+        Action::Conflict,
+        Action::ReadOnly,
+        Action::Http429,
+        Action::Http503,
     ];
 
     pub fn name(self) -> &'static str {
@@ -53,6 +63,10 @@ impl Action {
             Action::Outage => "outage",
             Action::Failover => "failover",
             Action::KillCaller => "kill-caller",
+            Action::Conflict => "conflict",
+            Action::ReadOnly => "read-only",
+            Action::Http429 => "http-429",
+            Action::Http503 => "http-503",
         }
     }
 
@@ -67,7 +81,12 @@ impl Action {
 
     /// Whether it happens instead of the request, and not instead of the reply.
     pub fn is_at_request(self) -> bool {
-        self == Action::LoseRequest || self.stops_server()
+        self == Action::LoseRequest || self.stops_server() || self.is_refusal()
+    }
+
+    /// Whether the server answers the request with an error instead of carrying it out.
+    pub fn is_refusal(self) -> bool {
+        matches!(self, Action::Conflict | Action::ReadOnly | Action::Http429 | Action::Http503)
     }
 }
 
@@ -103,6 +122,9 @@ pub struct CallFault {
     /// The command, or a worker.
     #[serde(default = "command", skip_serializing_if = "is_command")]
     pub caller: String,
+    /// Only the calls to this server count; by default, those to any system of the trial do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
     /// The name of the call.
     pub call: String,
     /// Only the calls in the body of this test count; by default, all do.
@@ -135,7 +157,45 @@ fn is_first(nth: &u64) -> bool {
 impl CallFault {
     /// At the first occurrence of a call, whatever its reply.
     pub fn at(action: Action, caller: &str, call: &str) -> CallFault {
-        CallFault { action, caller: caller.into(), call: call.into(), test: None, reply: None, nth: 1 }
+        CallFault {
+            action,
+            caller: caller.into(),
+            server: None,
+            call: call.into(),
+            test: None,
+            reply: None,
+            nth: 1,
+        }
+    }
+
+    /// The same for a recorded call, with its server.
+    pub fn at_call(action: Action, call: &ApplicationCall) -> CallFault {
+        let server = (!call.server.is_empty()).then(|| call.server.clone());
+        CallFault { server, ..CallFault::at(action, &call.caller, &call.name) }
+    }
+
+    /// Its server as [`ApplicationCall::server`] has it.
+    pub fn server_name(&self) -> &str {
+        self.server.as_deref().unwrap_or_default()
+    }
+
+    /// Whether the calls to this server count. Those to a local HTTP service count only if the fault says so.
+    pub fn is_aimed_at(&self, server: &str) -> bool {
+        match &self.server {
+            Some(own) => own == server,
+            None => server != LOCAL_HTTP,
+        }
+    }
+
+    /// Its call in a sentence, with the server if that has a name.
+    pub fn object(&self) -> String {
+        let call = code(&self.call);
+        let preposition = if self.reply == Some(Reply::Push) { "from" } else { "to" };
+        match self.server.as_deref() {
+            None => call,
+            Some(LOCAL_HTTP) => format!("{call} {preposition} a local HTTP service"),
+            Some(system) => format!("{call} {preposition} {system}"),
+        }
     }
 
     /// `the command`, or the worker's name in a sentence.
@@ -157,7 +217,7 @@ impl fmt::Display for CallFault {
             (nth, None) => format!(" (occurrence {nth})"),
             (nth, Some(test)) => format!(" (occurrence {nth} in {})", code(test)),
         };
-        let call = code(&self.call);
+        let call = self.object();
         let request = format!("{subject}'s {call}{occurrence}");
         let reply = match self.reply {
             Some(Reply::Push) => format!("the push {call}{occurrence} to {subject}"),
@@ -174,6 +234,10 @@ impl fmt::Display for CallFault {
             Action::Outage => write!(f, "an outage of the server began at {request}"),
             Action::Failover => write!(f, "the cluster failed over at {request}"),
             Action::KillCaller => write!(f, "{reply} was lost, because {subject} was killed"),
+            Action::Conflict => write!(f, "{request} failed with a deadlock or a serialization failure"),
+            Action::ReadOnly => write!(f, "{request} failed, because its connection had become read-only"),
+            Action::Http429 => write!(f, "{request} was answered with 429 Too Many Requests"),
+            Action::Http503 => write!(f, "{request} was answered with 503 Service Unavailable"),
         }
     }
 }
@@ -202,18 +266,39 @@ pub struct Hit {
     /// The write that the server had committed, and that the same call in the code then sent again, as a driver's retry does.
     pub resent_write: Option<String>,
     /// After what time the same call in the code had a reply on another connection, as when a driver retries.
+    /// Errors count only until it has had another reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retried_after_ms: Option<u64>,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
+    /// Whether it hit an open transaction that takes jobs with `SKIP LOCKED`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_job: bool,
 }
 
 impl Hit {
     /// For how long a stopped server has kept the command from a call that then succeeded.
     pub fn held_up_ms(&self) -> Option<u64> {
         let is_at_command = self.fault.action.stops_server() && self.fault.caller == COMMAND;
-        self.retried_after_ms.filter(|_| is_at_command && self.repeated_write.is_none())
+        if is_at_command && self.repeated_write.is_none() { self.retried_after_ms } else { None }
     }
+}
+
+/// Whether a run speaks for itself. Either it has failed, and its faults have done nothing that only a run without them
+/// could put in proportion; or it has passed in full, and they have only cost it time.
+pub fn needs_no_comparison(run: &CommandRun, hits: &[Hit]) -> bool {
+    if run.failure.is_none() {
+        let was_waited_out = |hit: &Hit| hit.fault.action == Action::DelayReply && !hit.has_given_up;
+        return run.tests.skipped == 0
+            && hits.iter().all(|hit| was_waited_out(hit) && hit.raced_write.is_none());
+    }
+    let first = run.tests.failures.first();
+    let has_died = first.is_some_and(|first| first.chain.iter().any(|error| error.is_from_socket));
+    let may_be_late = |hit: &Hit| {
+        let is_beside_test = first.is_some_and(|first| hit.origin.is_apart_from(&first.frames));
+        is_beside_test || hit.held_up_ms().is_some()
+    };
+    hits.iter().all(|hit| hit.repeated_write.is_none() && (has_died || !may_be_late(hit)))
 }
 
 /// A message of a caller that has had a fault.
@@ -246,6 +331,9 @@ pub struct CallFaultLog {
     /// The calls of all processes after the first fault.
     pub recovery: Vec<ApplicationCall>,
     pub lulls: Vec<Lull>,
+    /// Whether the next fault reached its call, but was a refusal that no real server would give there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_next_impossible: bool,
 }
 
 impl CallFaultLog {

@@ -11,11 +11,27 @@ use crate::value::Value;
 use crate::watch::Seen;
 use std::time::Duration;
 
-mod extension;
-
-pub use extension::Extension;
-
-/// A feature that a client offers, or that a workload needs. Further ones are in [`Extension`].
+/// A feature that a client offers, or that a workload needs.
+///
+/// The requests of those after [`Capability::ReadWrite`] are no variants of [`Request`]. They arrive in
+/// [`Client::call_custom`], with the `op`, `key` and `value` that `docs/reference/client-protocol.md` describes, and
+/// return the value of `ok`.
+///
+/// ```
+/// use elenchus_core::outcome::Outcome;
+/// use elenchus_core::value::Value;
+/// use elenchus_core::workload::Call;
+///
+/// /// The requests of `Capability::Offsets`.
+/// fn execute(committed: &mut Value, call: &Call) -> Outcome<Value> {
+///     match call.f {
+///         "commit-offset" => *committed = call.value.clone(),
+///         "read-offset" => {}
+///         other => return Outcome::not_done(format!("`{other}` is not supported")),
+///     }
+///     Outcome::Ok(committed.clone())
+/// }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capability {
     /// `Get`, `Put`, `Cas`, `Delete` on single keys.
@@ -37,9 +53,77 @@ pub enum Capability {
     Decide,
     /// `Get` and `Put` on single keys, of a client without `Cas`.
     ReadWrite,
+    /// `commit`, and `read-range` of the current revision.
+    Revisions,
+    /// Ranges with a `revision` or a `limit`, and inside a `commit`.
+    OldRevisions,
+    /// `compact`.
+    Compaction,
+    /// `open-stream` and `poll-stream`.
+    Streams,
+    /// `grant`, `renew`, `revoke` and `read-lease`.
+    Lease,
+    /// The transactions of the `predicate` workload.
+    Predicates,
+    /// `create-queue`, `publish`, `receive`, `acknowledge` and `release`.
+    Queue,
+    /// `create-log`, `append-message` and `read-log`.
+    Log,
+    /// `commit-offset` and `read-offset`.
+    Offsets,
+    /// The requests of custom workloads and of Maelstrom's. Client programs need not list it.
+    Custom,
+    /// `leader`, which answers the leader probe.
+    Leader,
+    /// `digest`, by which the audit compares replicas.
+    Digest,
+    /// `members`, by which the audit compares member lists.
+    Members,
+    /// `create-topics`, `send`, `poll`, `assign`, `subscribe` and `seek`.
+    Topics,
+    /// `transact`, on those topics.
+    TopicTransactions,
+    /// `clean-up`, which removes what a trial has created in an external cluster.
+    CleanUp,
 }
 
 impl Capability {
+    /// Those that a client program can list. `Decide` follows from `Kv`.
+    pub const LISTABLE: [Capability; 24] = {
+        use Capability::*;
+        [
+            Kv,
+            Append,
+            Peek,
+            Txn,
+            Lock,
+            Fencing,
+            Watch,
+            Revisions,
+            OldRevisions,
+            Compaction,
+            Streams,
+            Lease,
+            Predicates,
+            Queue,
+            Log,
+            Offsets,
+            Custom,
+            Leader,
+            Digest,
+            Members,
+            Topics,
+            TopicTransactions,
+            CleanUp,
+            ReadWrite,
+        ]
+    };
+
+    /// The listable capability of this name.
+    pub fn named(name: &str) -> Option<Capability> {
+        Capability::LISTABLE.into_iter().find(|capability| capability.name() == name)
+    }
+
     /// The name in campaign files and messages.
     pub fn name(self) -> &'static str {
         match self {
@@ -52,6 +136,22 @@ impl Capability {
             Capability::Watch => "watch",
             Capability::Decide => "decide",
             Capability::ReadWrite => "read-write",
+            Capability::Revisions => "revisions",
+            Capability::OldRevisions => "old-revisions",
+            Capability::Compaction => "compaction",
+            Capability::Streams => "streams",
+            Capability::Lease => "lease",
+            Capability::Predicates => "predicates",
+            Capability::Queue => "queue",
+            Capability::Log => "log",
+            Capability::Offsets => "offsets",
+            Capability::Custom => "custom",
+            Capability::Leader => "leader",
+            Capability::Digest => "digest",
+            Capability::Members => "members",
+            Capability::Topics => "topics",
+            Capability::TopicTransactions => "topic-transactions",
+            Capability::CleanUp => "clean-up",
         }
     }
 }
@@ -168,7 +268,7 @@ pub trait Client {
     /// Sends a request once and waits for its outcome. The caller sets the deadline, and may drop the future.
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>>;
 
-    /// Sends a request of an [`Extension`] once. The result is the system's answer, unchanged.
+    /// Sends a request that is no [`Request`] once. The result is the system's answer, unchanged.
     fn call_custom<'a>(&'a mut self, _call: &'a crate::workload::Call) -> LocalFuture<'a, Outcome<Value>> {
         Box::pin(async { Outcome::not_done("this client does not support custom operations") })
     }
@@ -180,7 +280,6 @@ pub trait Client {
     }
 
     /// The results that the last request had before its outcome became indeterminate, if the client knows any.
-    #[doc(hidden)]
     fn partial_result(&self) -> Option<Value> {
         None
     }

@@ -4,10 +4,15 @@
 //! nemeses.
 
 use crate::LocalFuture;
-use crate::fault::{ClockFault, DiskFault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault, Proof};
-use crate::fault_spec::{ConnectionFault, FaultSpec};
+use crate::crash_point::CrashPoint;
+use crate::fault::{
+    ClockFault, ConnectionFault, DiskFault, Fault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault,
+    Proof,
+};
 use crate::outcome::Cause;
 use crate::process::NodeId;
+use crate::threads::Holds;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A running cluster into which faults can be injected. Every method is idempotent, and returns when its
@@ -152,39 +157,54 @@ pub trait Cluster {
         cannot("disrupt connections")
     }
 
-    /// Injects a fault of a kind that has no method here, or (with `None`) ends it. Returns how much the fault
-    /// that ends with this call has affected.
-    #[doc(hidden)]
-    fn set_condition<'a>(
+    /// Arms a crash point, for the files that match a glob pattern if there is one, or (with `None`) disarms it.
+    /// Returns whether the point that ends with this call was reached.
+    fn arm_crash_point<'a>(
         &'a self,
         _node: &'a NodeId,
-        _kind: &'a str,
-        _fault: Option<FaultSpec>,
+        _point: Option<CrashPoint>,
+        _files: Option<String>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
-        cannot("inject this fault")
+        cannot("arm crash points")
+    }
+
+    /// Holds threads of the node, or (with `None`) ends that. Returns how many threads the fault that ends with this
+    /// call has held.
+    fn hold_threads<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _holds: Option<Holds>,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        cannot("hold threads")
+    }
+
+    /// Begins to delete the node's pod, or ends that fault. Returns whether the fault that ends with this call has
+    /// deleted a pod.
+    fn delete_pod<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _phase: FaultPhase,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        cannot("delete pods")
     }
 
     /// Asks the node's server to shut down, and waits for its grace period at most. Returns what happened; an error
     /// if the request did not reach a server that was ready.
-    #[doc(hidden)]
     fn shut_down<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
         cannot("shut nodes down")
     }
 
     /// Whether the node's last shutdown hung, although nothing excuses that.
-    #[doc(hidden)]
     fn has_hung(&self, _node: &NodeId) -> bool {
         false
     }
 
     /// Waits for a while until a node that was started is ready. Returns whether it is.
-    #[doc(hidden)]
     fn await_ready<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, bool> {
         Box::pin(async { true })
     }
 
     /// The steps of an upgrade, if the cluster has a second version.
-    #[doc(hidden)]
     fn upgrades(&self) -> Option<&dyn Upgrades> {
         None
     }
@@ -215,7 +235,7 @@ pub trait Cluster {
     fn confirm<'a>(
         &'a self,
         _id: FaultId,
-        _fault: &'a FaultSpec,
+        _fault: &'a Fault,
         _phase: FaultPhase,
         proof: Proof,
     ) -> LocalFuture<'a, Proof> {
@@ -227,7 +247,6 @@ pub trait Cluster {
 }
 
 /// A cluster whose instances can run an old or a new version.
-#[doc(hidden)]
 pub trait Upgrades {
     /// The version with which the instance starts; `None` if the upgrade does not change it.
     fn installed(&self, instance: &NodeId) -> Option<Release>;
@@ -251,16 +270,17 @@ pub trait Upgrades {
 }
 
 /// One of the two versions of an upgrade.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
+    /// The version with which the trial begins.
     Old,
+    /// The version to which it upgrades.
     New,
 }
 
 /// A step in the life of a fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum FaultPhase {
     /// It begins.
     Inject,

@@ -50,6 +50,7 @@ pub enum ErrorKind {
     Assertion,
     /// A mistake in the program, such as a `TypeError` or a nil dereference.
     Programming,
+    /// A lost connection, or the error with which a fault has answered a call.
     Connection,
     Timeout,
     Other,

@@ -20,8 +20,8 @@ pub struct CrashPoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<FileOperation>,
     /// How long it may wait for a rare point. After that, it takes the next point that matches.
-    #[serde(default)]
-    pub within_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub within_ms: Option<u64>,
     /// The names of the points that it waits for. A node that has had no hit yet takes another in the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prefer: Vec<String>,
@@ -30,7 +30,7 @@ pub struct CrashPoint {
 impl CrashPoint {
     /// This action at the next file operation.
     pub const fn anywhere(action: Action) -> CrashPoint {
-        CrashPoint { action, before: None, after: None, within_ms: 0, prefer: Vec::new() }
+        CrashPoint { action, before: None, after: None, within_ms: Some(0), prefer: Vec::new() }
     }
 }
 

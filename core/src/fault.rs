@@ -1,8 +1,12 @@
 //! Faults as values: what a schedule contains, the nemesis injects, and the log and the plots show.
 
+mod json;
+
+use crate::crash_point::{CRASH_POINT, CrashPoint};
 use crate::process::NodeId;
-#[doc(hidden)]
+use crate::threads::{Holds, THREADS};
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 use std::time::Duration;
 
 /// The id of a fault in a trial, from its injection to its healing. Faults may overlap; each is healed
@@ -11,10 +15,22 @@ use std::time::Duration;
 #[serde(transparent)]
 pub struct FaultId(pub u32);
 
-/// A fault to inject. Leaders are looked up at the time of the injection.
+/// A fault to inject. In JSON it is one name with its parameters:
+/// `{"kill": {"nodes": "primaries", "roles": ["pd"]}}`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// What happens.
+    pub action: FaultAction,
+    /// The roles that it affects, and whose leaders `primaries` means. Empty: every role.
+    pub roles: Vec<String>,
+    /// For `damage` and `crash-point`: a glob pattern for the affected files, relative to the data directory.
+    pub files: Option<String>,
+}
+
+/// What a fault does. Leaders are looked up at the time of the injection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Fault {
+pub enum FaultAction {
     /// Some directed links between nodes carry nothing.
     Partition {
         /// The shape that was drawn, for people.
@@ -86,6 +102,9 @@ pub enum Fault {
     Membership {
         /// Which nodes.
         nodes: Target,
+        /// With a mode they are removed one at a time; without one, all at once.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        mode: Option<MembershipMode>,
     },
     /// These nodes lie to the others, until healing.
     Byzantine {
@@ -94,6 +113,130 @@ pub enum Fault {
         /// How they lie.
         lie: Lie,
     },
+    /// The connections between the clients and these nodes fail.
+    Connections {
+        /// How they fail.
+        mode: ConnectionFault,
+        /// Which nodes.
+        nodes: Target,
+    },
+    /// The commands of `[nemesis.NAME]` run for each of these nodes.
+    Command {
+        /// The name of the fault.
+        name: String,
+        /// Which nodes.
+        nodes: Target,
+    },
+    /// These nodes crash, stall or get an error at a file operation; healing starts them again.
+    CrashPoint {
+        /// Which nodes.
+        nodes: Target,
+        /// What happens, and where.
+        mode: CrashPoint,
+    },
+    /// The pods of these nodes are deleted gracefully; healing waits for their replacements.
+    DeletePod {
+        /// Which nodes.
+        nodes: Target,
+    },
+    /// These nodes are asked to shut down; healing starts them again.
+    Stop {
+        /// Which nodes, in the order of a rolling restart.
+        nodes: Target,
+        /// `None` means the default.
+        mode: Option<StopMode>,
+    },
+    /// These nodes get the new version; healing upgrades the others, or takes these back.
+    Upgrade {
+        /// Which nodes.
+        nodes: Target,
+        /// `None` means the default.
+        mode: Option<UpgradeMode>,
+    },
+    /// Single threads of these nodes are held.
+    Threads {
+        /// Which nodes.
+        nodes: Target,
+        /// `None` means the default.
+        mode: Option<Holds>,
+    },
+}
+
+/// How members are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MembershipMode {
+    /// The node runs when it is removed.
+    Rejoin,
+    /// The node is dead when it is removed.
+    Replace,
+    /// Several are removed.
+    Resize,
+}
+
+/// How nodes are stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StopMode {
+    /// All together.
+    #[default]
+    AtOnce,
+    /// Each when the previous one is ready again.
+    Rolling,
+}
+
+/// How nodes are upgraded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UpgradeMode {
+    /// One at a time.
+    #[default]
+    Rolling,
+    /// All together.
+    AtOnce,
+    /// One at a time, and then back to the old version.
+    Rollback,
+}
+
+/// How a client's connection fails. A *request* is what the client sends in one piece, and its
+/// *reply* is what the node sends next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ConnectionFault {
+    /// The request never reaches the node.
+    DropRequest {
+        /// The share of requests, in percent.
+        percent: u8,
+    },
+    /// The request reaches the node late, even if the client has given up by then.
+    DelayRequest {
+        /// The delay in milliseconds.
+        ms: u64,
+        /// The share of requests, in percent.
+        percent: u8,
+    },
+    /// The request reaches the node, and the client never gets the reply.
+    DropReply {
+        /// The share of requests, in percent.
+        percent: u8,
+    },
+    /// The connection is reset, before or after the request is delivered.
+    Reset {
+        /// The share of requests, in percent.
+        percent: u8,
+    },
+}
+
+impl ConnectionFault {
+    /// The share of requests that it affects, in percent.
+    pub fn percent(self) -> u8 {
+        match self {
+            ConnectionFault::DropRequest { percent }
+            | ConnectionFault::DelayRequest { percent, .. }
+            | ConnectionFault::DropReply { percent }
+            | ConnectionFault::Reset { percent } => percent,
+        }
+    }
 }
 
 /// How a Byzantine node departs from its protocol. It cannot forge the signatures of other nodes.
@@ -320,62 +463,146 @@ pub enum Limit {
     },
 }
 
+/// The name of [`FaultAction::Connections`].
+pub const CONNECTIONS: &str = "connections";
+/// The name of [`FaultAction::DeletePod`].
+pub const DELETE_POD: &str = "delete-pod";
+
+impl From<FaultAction> for Fault {
+    fn from(action: FaultAction) -> Fault {
+        Fault { action, roles: Vec::new(), files: None }
+    }
+}
+
 impl Fault {
-    /// The name of this kind of fault on the command line, in the log and in the report.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Fault::Partition { .. } => "partition",
-            Fault::Kill { .. } => "kill",
-            Fault::Pause { .. } => "pause",
-            Fault::Clock { .. } => "clock",
-            Fault::Packets { .. } => "packets",
-            Fault::Power { .. } => "power",
-            Fault::Disk { .. } => "disk",
-            Fault::Damage { .. } => "damage",
-            Fault::Resources { .. } => "resources",
-            Fault::Membership { .. } => "membership",
-            Fault::Byzantine { .. } => "byzantine",
+    /// The command fault of this name.
+    pub fn command(name: &str, nodes: Target) -> Fault {
+        FaultAction::Command { name: name.to_owned(), nodes }.into()
+    }
+
+    /// Its name on the command line, in the history and in the report.
+    pub fn name(&self) -> &str {
+        match &self.action {
+            FaultAction::Partition { .. } => "partition",
+            FaultAction::Kill { .. } => "kill",
+            FaultAction::Pause { .. } => "pause",
+            FaultAction::Clock { .. } => "clock",
+            FaultAction::Packets { .. } => "packets",
+            FaultAction::Power { .. } => "power",
+            FaultAction::Disk { .. } => "disk",
+            FaultAction::Damage { .. } => "damage",
+            FaultAction::Resources { .. } => "resources",
+            FaultAction::Membership { .. } => "membership",
+            FaultAction::Byzantine { .. } => "byzantine",
+            FaultAction::Connections { .. } => CONNECTIONS,
+            FaultAction::Command { name, .. } => name,
+            FaultAction::CrashPoint { .. } => CRASH_POINT,
+            FaultAction::DeletePod { .. } => DELETE_POD,
+            FaultAction::Stop { .. } => "stop",
+            FaultAction::Upgrade { .. } => "upgrade",
+            FaultAction::Threads { .. } => THREADS,
         }
+    }
+
+    /// Whether a campaign defines it, by commands.
+    pub fn is_command(&self) -> bool {
+        matches!(self.action, FaultAction::Command { .. })
     }
 
     /// Whether it affects the leaders at the time of its injection.
     pub fn is_at_leaders(&self) -> bool {
-        matches!(self, Fault::Partition { cut: Cut::Primaries { .. }, .. })
+        matches!(self.partition(), Some((_, Cut::Primaries { .. })))
             || self.nodes() == Some(&Target::Primaries)
-    }
-
-    /// The affected nodes, to be changed; `None` for a partition, which affects links.
-    pub fn nodes_mut(&mut self) -> Option<&mut Target> {
-        match self {
-            Fault::Partition { .. } => None,
-            Fault::Kill { nodes }
-            | Fault::Pause { nodes }
-            | Fault::Clock { nodes, .. }
-            | Fault::Packets { nodes, .. }
-            | Fault::Power { nodes, .. }
-            | Fault::Disk { nodes, .. }
-            | Fault::Damage { nodes, .. }
-            | Fault::Resources { nodes, .. }
-            | Fault::Byzantine { nodes, .. }
-            | Fault::Membership { nodes } => Some(nodes),
-        }
     }
 
     /// The affected nodes; `None` for a partition, which affects links.
     pub fn nodes(&self) -> Option<&Target> {
-        match self {
-            Fault::Partition { .. } => None,
-            Fault::Kill { nodes }
-            | Fault::Pause { nodes }
-            | Fault::Clock { nodes, .. }
-            | Fault::Packets { nodes, .. }
-            | Fault::Power { nodes, .. }
-            | Fault::Disk { nodes, .. }
-            | Fault::Damage { nodes, .. }
-            | Fault::Resources { nodes, .. }
-            | Fault::Byzantine { nodes, .. }
-            | Fault::Membership { nodes } => Some(nodes),
+        match &self.action {
+            FaultAction::Partition { .. } => None,
+            FaultAction::Kill { nodes }
+            | FaultAction::Pause { nodes }
+            | FaultAction::Clock { nodes, .. }
+            | FaultAction::Packets { nodes, .. }
+            | FaultAction::Power { nodes, .. }
+            | FaultAction::Disk { nodes, .. }
+            | FaultAction::Damage { nodes, .. }
+            | FaultAction::Resources { nodes, .. }
+            | FaultAction::Membership { nodes, .. }
+            | FaultAction::Byzantine { nodes, .. }
+            | FaultAction::Connections { nodes, .. }
+            | FaultAction::Command { nodes, .. }
+            | FaultAction::CrashPoint { nodes, .. }
+            | FaultAction::DeletePod { nodes }
+            | FaultAction::Stop { nodes, .. }
+            | FaultAction::Upgrade { nodes, .. }
+            | FaultAction::Threads { nodes, .. } => Some(nodes),
         }
+    }
+
+    /// As [`Fault::nodes`], for changing them.
+    pub fn nodes_mut(&mut self) -> Option<&mut Target> {
+        match &mut self.action {
+            FaultAction::Partition { .. } => None,
+            FaultAction::Kill { nodes }
+            | FaultAction::Pause { nodes }
+            | FaultAction::Clock { nodes, .. }
+            | FaultAction::Packets { nodes, .. }
+            | FaultAction::Power { nodes, .. }
+            | FaultAction::Disk { nodes, .. }
+            | FaultAction::Damage { nodes, .. }
+            | FaultAction::Resources { nodes, .. }
+            | FaultAction::Membership { nodes, .. }
+            | FaultAction::Byzantine { nodes, .. }
+            | FaultAction::Connections { nodes, .. }
+            | FaultAction::Command { nodes, .. }
+            | FaultAction::CrashPoint { nodes, .. }
+            | FaultAction::DeletePod { nodes }
+            | FaultAction::Stop { nodes, .. }
+            | FaultAction::Upgrade { nodes, .. }
+            | FaultAction::Threads { nodes, .. } => Some(nodes),
+        }
+    }
+
+    /// The shape and the links of a partition.
+    pub fn partition(&self) -> Option<(Shape, &Cut)> {
+        let FaultAction::Partition { shape, cut, .. } = &self.action else { return None };
+        Some((*shape, cut))
+    }
+
+    /// As [`Fault::partition`], for changing them.
+    pub fn partition_mut(&mut self) -> Option<(&mut Shape, &mut Cut)> {
+        let FaultAction::Partition { shape, cut, .. } = &mut self.action else { return None };
+        Some((shape, cut))
+    }
+
+    /// What it does to its nodes or links, if that is a `T`: the `PacketFault` of `packets`, for example.
+    pub fn mode<T: Clone + 'static>(&self) -> Option<T> {
+        self.clone().mode_mut().cloned()
+    }
+
+    /// As [`Fault::mode`], for changing it.
+    pub fn mode_mut<T: 'static>(&mut self) -> Option<&mut T> {
+        let mode: &mut dyn Any = match &mut self.action {
+            FaultAction::Partition { manner, .. } => manner,
+            FaultAction::Clock { skew, .. } => skew,
+            FaultAction::Packets { trouble, .. } => trouble,
+            FaultAction::Power { loss, .. } => loss,
+            FaultAction::Disk { ailment, .. } => ailment,
+            FaultAction::Damage { harm, .. } => harm,
+            FaultAction::Resources { limit, .. } => limit,
+            FaultAction::Membership { mode, .. } => mode.as_mut()?,
+            FaultAction::Byzantine { lie, .. } => lie,
+            FaultAction::Connections { mode, .. } => mode,
+            FaultAction::CrashPoint { mode, .. } => mode,
+            FaultAction::Stop { mode, .. } => mode.as_mut()?,
+            FaultAction::Upgrade { mode, .. } => mode.as_mut()?,
+            FaultAction::Threads { mode, .. } => mode.as_mut()?,
+            FaultAction::Kill { .. }
+            | FaultAction::Pause { .. }
+            | FaultAction::Command { .. }
+            | FaultAction::DeletePod { .. } => return None,
+        };
+        mode.downcast_mut()
     }
 }
 

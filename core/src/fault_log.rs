@@ -12,7 +12,6 @@
 
 use crate::event::{Event, Index, Kind};
 use crate::fault::{Fault, FaultId, Proof};
-use crate::fault_spec::{FaultAction, FaultSpec};
 use crate::fault_traits::Trait;
 use crate::history::{EventRef, History};
 use crate::marker::Marker;
@@ -30,16 +29,16 @@ use std::sync::Arc;
 
 /// The part of an event that describes a fault or a note.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct Entry<'f> {
     /// The fault's name or the note's kind.
-    pub f: &'static str,
+    pub f: &'f str,
     /// What happened.
     pub value: Value,
     /// Why it failed.
     pub error: Option<Value>,
 }
 
-impl Entry {
+impl Entry<'_> {
     /// The complete event.
     pub fn into_event(self, time: Time) -> Event {
         Event {
@@ -56,50 +55,50 @@ impl Entry {
 }
 
 /// The event before the injection of a fault.
-pub fn encode_inject(id: FaultId, fault: &Fault) -> Entry {
+pub fn encode_inject(id: FaultId, fault: &Fault) -> Entry<'_> {
     phase(id, fault.name(), "inject", Some(("target", to_value(fault))), None)
 }
 
-/// As [`encode_inject`], for any fault. `name` is its [`FaultSpec::name`].
-pub fn encode_inject_spec(id: FaultId, name: &'static str, fault: &FaultSpec) -> Entry {
-    phase(id, name, "inject", Some(("target", to_value(fault))), None)
-}
-
 /// The event after the injection of the fault `name`, which may have failed.
-pub fn encode_injected(id: FaultId, name: &'static str, result: &Result<Proof, Cause>) -> Entry {
+pub fn encode_injected<'f>(id: FaultId, name: &'f str, result: &Result<Proof, Cause>) -> Entry<'f> {
     ended(id, name, "injected", result)
 }
 
 /// The event before the healing of the fault `name`.
-pub fn encode_heal(id: FaultId, name: &'static str) -> Entry {
+pub fn encode_heal(id: FaultId, name: &str) -> Entry<'_> {
     phase(id, name, "heal", None, None)
 }
 
 /// The event after the healing of the fault `name`, which may have failed.
-pub fn encode_healed(id: FaultId, name: &'static str, result: &Result<Proof, Cause>) -> Entry {
+pub fn encode_healed<'f>(id: FaultId, name: &'f str, result: &Result<Proof, Cause>) -> Entry<'f> {
     ended(id, name, "healed", result)
 }
 
 /// The event of a note.
-pub fn encode_note(note: &Note) -> Entry {
+pub fn encode_note(note: &Note) -> Entry<'static> {
     let fields = note.fields.iter().map(|(key, value)| (Value::str(key), Value::str(value))).collect();
     Entry { f: note.f, value: Value::Map(fields), error: None }
 }
 
-fn ended(id: FaultId, name: &'static str, phase_name: &'static str, result: &Result<Proof, Cause>) -> Entry {
+fn ended<'f>(
+    id: FaultId,
+    name: &'f str,
+    phase_name: &'static str,
+    result: &Result<Proof, Cause>,
+) -> Entry<'f> {
     match result {
         Ok(proof) => phase(id, name, phase_name, Some(("proof", to_value(proof))), None),
         Err(cause) => phase(id, name, phase_name, None, Some(Value::str(&cause.0))),
     }
 }
 
-fn phase(
+fn phase<'f>(
     id: FaultId,
-    f: &'static str,
+    f: &'f str,
     phase: &'static str,
     detail: Option<(&'static str, Value)>,
     error: Option<Value>,
-) -> Entry {
+) -> Entry<'f> {
     let mut fields =
         vec![(Value::str("fault"), Value::Int(i64::from(id.0))), (Value::str("phase"), Value::str(phase))];
     fields.extend(detail.map(|(key, value)| (Value::str(key), value)));
@@ -116,7 +115,7 @@ pub struct Span {
     pub id: FaultId,
     /// Its kind: `partition`, `kill`…
     pub fault: String,
-    /// The requested fault, if the log has it and it is a standard one. [`Span::spec`] has every kind.
+    /// The requested fault, if the log has it.
     pub target: Option<Fault>,
     /// When its injection began.
     pub inject: Option<Mark>,
@@ -153,17 +152,9 @@ impl Span {
         }
     }
 
-    /// The requested fault with its roles, if the history that this span is from has it.
-    pub fn spec(&self, history: &History) -> Option<FaultSpec> {
-        let (index, _) = self.inject?;
-        from_value(field(history.event(index).value, "target")?).ok()
-    }
-
     /// Whether it has this trait. A stored command fault has none, even if a later built-in fault took its name.
-    #[doc(hidden)]
-    pub fn has_trait(&self, wanted: Trait, history: &History) -> bool {
-        let is_command = |fault: FaultSpec| matches!(fault.action, FaultAction::Command { .. });
-        wanted.is_of(&self.fault) && (self.target.is_some() || !self.spec(history).is_some_and(is_command))
+    pub fn has_trait(&self, wanted: Trait) -> bool {
+        wanted.is_of(&self.fault) && !self.target.as_ref().is_some_and(Fault::is_command)
     }
 
     /// The beginning of the time in which it was in force: the end of its injection, or, if the log lacks
@@ -184,7 +175,6 @@ impl Span {
     }
 
     /// The error of its injection, if that failed.
-    #[doc(hidden)]
     pub fn injection_error(&self) -> Option<&str> {
         // `add_phase` puts the phase before each error.
         self.errors.iter().find_map(|error| error.strip_prefix("injected: "))
@@ -247,8 +237,7 @@ impl Span {
         match phase {
             "inject" => {
                 self.inject = mark;
-                let spec: Option<FaultSpec> = self.detail(event, "target");
-                self.target = spec.and_then(|spec| spec.standard().cloned());
+                self.target = self.detail(event, "target");
             }
             "injected" => {
                 self.injected = mark;
@@ -325,7 +314,7 @@ pub fn spans(history: &History) -> Vec<Span> {
         };
         spans[at].add_phase(phase, &event);
         match phase {
-            "injected" if spans[at].has_trait(Trait::Gradual, history) && in_force.contains(&at) => {}
+            "injected" if spans[at].has_trait(Trait::Gradual) && in_force.contains(&at) => {}
             "inject" | "injected" => {
                 spans[at].operations = open;
                 in_force.retain(|&other| other != at);
@@ -374,7 +363,8 @@ fn text_of(value: &Value) -> String {
 mod tests {
     use super::*;
     use crate::fault::{
-        ClockFault, Cut, CutMode, DiskFault, FileDamage, Limit, Link, Loss, PacketFault, Shape, Target,
+        ClockFault, Cut, CutMode, DiskFault, FaultAction, FileDamage, Limit, Link, Loss, PacketFault, Shape,
+        Target,
     };
     use crate::process::NodeId;
 
@@ -389,7 +379,7 @@ mod tests {
 
     fn cut() -> Fault {
         let links = vec![Link { from: node("n1"), to: node("n2") }];
-        Fault::Partition { shape: Shape::OneWay, cut: Cut::Links(links), manner: CutMode::Drop }
+        FaultAction::Partition { shape: Shape::OneWay, cut: Cut::Links(links), manner: CutMode::Drop }.into()
     }
 
     /// Events at 1 ms, 2 ms…
@@ -441,24 +431,39 @@ mod tests {
     fn every_fault_is_read_back_from_the_log() {
         let faults = [
             cut(),
-            Fault::Partition {
+            FaultAction::Partition {
                 shape: Shape::Primaries,
                 cut: Cut::Primaries { companions: vec![node("n4")] },
                 manner: CutMode::Reset,
-            },
-            Fault::Kill { nodes: Target::Primaries },
-            Fault::Pause { nodes: Target::Nodes(vec![node("n1"), node("n5")]) },
-            Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: -60_000 } },
-            Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Strobe { delta_ms: 5, period_ms: 7 } },
-            Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Drift { rate_ppm: 500_000 } },
-            Fault::Packets { nodes: Target::Primaries, trouble: PacketFault::Delay { ms: 50, jitter_ms: 7 } },
-            Fault::Packets { nodes: Target::Primaries, trouble: PacketFault::Reorder { percent: 9, ms: 3 } },
-            Fault::Power { nodes: Target::Primaries, loss: Loss::Torn },
-            Fault::Disk { nodes: Target::Primaries, ailment: DiskFault::SlowSync { ms: 9 } },
-            Fault::Disk { nodes: Target::Primaries, ailment: DiskFault::Full },
-            Fault::Damage { nodes: Target::Primaries, harm: FileDamage::BitFlip },
-            Fault::Resources { nodes: Target::Primaries, limit: Limit::Memory { mib: 64 } },
-            Fault::Membership { nodes: Target::Primaries },
+            }
+            .into(),
+            FaultAction::Kill { nodes: Target::Primaries }.into(),
+            FaultAction::Pause { nodes: Target::Nodes(vec![node("n1"), node("n5")]) }.into(),
+            FaultAction::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: -60_000 } }
+                .into(),
+            FaultAction::Clock {
+                nodes: Target::Primaries,
+                skew: ClockFault::Strobe { delta_ms: 5, period_ms: 7 },
+            }
+            .into(),
+            FaultAction::Clock { nodes: Target::Primaries, skew: ClockFault::Drift { rate_ppm: 500_000 } }
+                .into(),
+            FaultAction::Packets {
+                nodes: Target::Primaries,
+                trouble: PacketFault::Delay { ms: 50, jitter_ms: 7 },
+            }
+            .into(),
+            FaultAction::Packets {
+                nodes: Target::Primaries,
+                trouble: PacketFault::Reorder { percent: 9, ms: 3 },
+            }
+            .into(),
+            FaultAction::Power { nodes: Target::Primaries, loss: Loss::Torn }.into(),
+            FaultAction::Disk { nodes: Target::Primaries, ailment: DiskFault::SlowSync { ms: 9 } }.into(),
+            FaultAction::Disk { nodes: Target::Primaries, ailment: DiskFault::Full }.into(),
+            FaultAction::Damage { nodes: Target::Primaries, harm: FileDamage::BitFlip }.into(),
+            FaultAction::Resources { nodes: Target::Primaries, limit: Limit::Memory { mib: 64 } }.into(),
+            FaultAction::Membership { nodes: Target::Primaries, mode: None }.into(),
         ];
         for fault in faults {
             let entry = encode_inject(FaultId(0), &fault);
@@ -468,7 +473,10 @@ mod tests {
 
     #[test]
     fn a_fault_that_does_not_fit_the_program_has_no_hit() {
-        let clock = Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: 5 } };
+        let clock = Fault::from(FaultAction::Clock {
+            nodes: Target::Primaries,
+            skew: ClockFault::Bump { delta_ms: 5 },
+        });
         let span = |injected: &Result<Proof, Cause>, healed: &str| {
             let healed = Ok(Proof { text: healed.into(), ..proof(true) });
             let events = log(vec![
@@ -492,7 +500,7 @@ mod tests {
     fn a_failed_injection_is_an_error_and_no_hit() {
         let events = log(vec![
             client(0, Kind::Invoke),
-            nemesis(encode_inject(FaultId(1), &Fault::Kill { nodes: Target::Primaries })),
+            nemesis(encode_inject(FaultId(1), &FaultAction::Kill { nodes: Target::Primaries }.into())),
             nemesis(encode_injected(FaultId(1), "kill", &Err("no leader".into()))),
             nemesis(encode_healed(FaultId(1), "kill", &Err("n1 does not start".into()))),
         ]);
@@ -529,7 +537,7 @@ mod tests {
     fn overlapping_faults_have_separate_spans() {
         let events = log(vec![
             nemesis(encode_inject(FaultId(0), &cut())),
-            nemesis(encode_inject(FaultId(1), &Fault::Kill { nodes: Target::Primaries })),
+            nemesis(encode_inject(FaultId(1), &FaultAction::Kill { nodes: Target::Primaries }.into())),
             nemesis(encode_injected(FaultId(1), "kill", &Ok(proof(true)))),
             nemesis(encode_injected(FaultId(0), "partition", &Ok(proof(false)))),
             nemesis(encode_healed(FaultId(0), "partition", &Ok(proof(false)))),
@@ -577,7 +585,7 @@ mod tests {
         let target = Value::Map(
             [(keyword("kill"), Value::Map([(keyword("nodes"), keyword("primaries"))].into()))].into(),
         );
-        assert_eq!(from_value(&target), Ok(Fault::Kill { nodes: Target::Primaries }));
+        assert_eq!(from_value(&target), Ok(Fault::from(FaultAction::Kill { nodes: Target::Primaries })));
     }
 
     #[test]

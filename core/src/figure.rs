@@ -1,6 +1,6 @@
 //! The figures of a verdict that later stages decide by.
 //!
-//! [`Verdict`] is released and cannot gain fields. So a checker and its readers share one constant, which has the
+//! A [`Verdict`] has them as JSON, by name. So a checker and its readers share one constant, which has the
 //! figure's name and type, and no reader depends on the wording of a sentence.
 
 use crate::verdict::Validity;
@@ -31,14 +31,12 @@ impl<T: DeserializeOwned> Figure<T> {
 
 impl Verdict {
     /// The same verdict with this figure.
-    #[doc(hidden)]
     #[must_use]
     pub fn with<T: Serialize>(self, figure: Figure<T>, value: T) -> Verdict {
         self.with_figure(figure.0, json!(value))
     }
 
     /// Why it is no clean pass, although it does not fail its trial.
-    #[doc(hidden)]
     pub fn caveat(&self) -> Option<Caveat> {
         let has_items =
             |name| self.figures.get(name).and_then(Value::as_array).is_some_and(|it| !it.is_empty());

@@ -20,9 +20,7 @@ mod sessions;
 
 pub use builder::HistoryBuilder;
 pub(crate) use builder::{Draft, SimpleDraft};
-#[doc(hidden)]
 pub use documents::{Part, Parts};
-#[doc(hidden)]
 pub use packed::{Packed, PackedStep, StepFunction};
 pub(crate) use packed::{ParsedStep, StepValue};
 pub(crate) use parsed_document::{ParsedDocument, ParsedPart};
@@ -208,7 +206,6 @@ impl History {
     }
 
     /// The same with nil as its value, so that a pass over all events does not [unpack](History::packed) them.
-    #[doc(hidden)]
     #[inline(always)]
     pub fn event_without_value(&self, index: Index) -> EventRef<'_> {
         let rare = self.rare(index);
@@ -284,14 +281,12 @@ impl History {
     }
 
     /// The same, but the history does not keep a value that it had to unpack.
-    #[doc(hidden)]
     #[inline]
     pub fn uncached_value(&self, index: Index) -> Cow<'_, Value> {
         if self.is_packed(index) { Cow::Owned(self.unpack(index)) } else { Cow::Borrowed(self.value(index)) }
     }
 
     /// Whether the value of the event is nil. This unpacks nothing.
-    #[doc(hidden)]
     pub fn has_nil_value(&self, index: Index) -> bool {
         !self.is_packed(index) && self.value(index).is_nil()
     }
@@ -347,45 +342,38 @@ impl History {
     }
 
     /// The same without the packed ones.
-    #[doc(hidden)]
     pub fn unpacked_values(&self) -> &[Value] {
         &self.distinct_values
     }
 
     /// The transactions and lists in a compact form. Asking for the value of such an event creates it, and keeps it.
-    #[doc(hidden)]
     pub fn packed(&self) -> &Packed {
         &self.packed
     }
 
     /// The steps of the event, if it is packed. Its reads have the results of its completion, if that is packed too.
-    #[doc(hidden)]
     #[inline]
     pub fn packed_steps(&self, index: Index) -> Option<&[PackedStep]> {
         self.transaction(index).map(|number| &self.packed.steps[self.packed.range(number)])
     }
 
     /// The parts of the event's value, if that is a packed document, such as the steps of a Kafka transaction.
-    #[doc(hidden)]
     #[inline]
     pub fn packed_parts(&self, index: Index) -> Option<Parts<'_>> {
         self.document(index).map(|number| self.packed.documents.parts(number))
     }
 
     /// Whether it was read from a format that has only the order within each process.
-    #[doc(hidden)]
     pub fn is_untimed(&self) -> bool {
         self.is_untimed
     }
 
     /// Whether some invocation got its key from its completion.
-    #[doc(hidden)]
     pub fn has_late_keys(&self) -> bool {
         self.has_late_keys
     }
 
     /// The clients' events that have an error or extra fields, without their values.
-    #[doc(hidden)]
     pub fn annotated_events(&self) -> impl Iterator<Item = EventRef<'_>> {
         self.rare
             .iter()
@@ -583,12 +571,10 @@ fn some(position: u32) -> Option<u32> {
 }
 
 /// The field of a completion with the node that gave the answer.
-#[doc(hidden)]
 pub const ANSWERED_BY: &str = "node";
 
 impl<'h> EventRef<'h> {
     /// The node that gave this answer, if the client has said so.
-    #[doc(hidden)]
     pub fn answered_by(&self) -> Option<&'h str> {
         self.extra.iter().find(|(name, _)| &**name == ANSWERED_BY)?.1.as_text()
     }

@@ -3,7 +3,6 @@
 //! Systems use this interface and need not know the directories of a trial or connections. Deliberately
 //! absent: starting nodes and injecting faults, which the world does.
 
-#[doc(hidden)]
 pub mod destination;
 mod isolation;
 
@@ -16,7 +15,6 @@ use std::time::Duration;
 
 /// A script that runs its arguments under `timeout`, which kills their process group after `$0` seconds. The limit
 /// then holds on any host and after the controller has died, and the output so far still arrives.
-#[doc(hidden)]
 pub const LIMITED: &str =
     r#"if command -v timeout >/dev/null; then exec timeout -s KILL "$0" "$@"; fi; exec "$@""#;
 

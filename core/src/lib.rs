@@ -18,7 +18,7 @@
 //! | [`host`] | a node's machine: its files and commands |
 //! | [`watch`] | the result of a watch |
 //! | [`workload`] | a set of operations with their generator and checkers |
-//! | [`fault`], [`fault_spec`] | faults |
+//! | [`fault`] | faults |
 //! | [`fault_log`] | the encoding of faults and notes in a history |
 //! | [`cluster`] | what a nemesis can do to a running cluster |
 //! | [`model`], [`checker`], [`verdict`], [`budget`] | checking a history |
@@ -26,7 +26,6 @@
 //! | [`plain`] | conversion between values and JSON |
 //! | [`random`], [`time`] | random numbers and time |
 
-#[doc(hidden)]
 pub mod access;
 #[doc(hidden)]
 pub mod application_call;
@@ -36,19 +35,15 @@ pub mod call_fault;
 pub mod checker;
 pub mod client;
 pub mod cluster;
-#[doc(hidden)]
 pub mod code_span;
 #[doc(hidden)]
 pub mod command_run;
 #[doc(hidden)]
 pub mod coordination;
-#[doc(hidden)]
 pub mod crash_point;
 pub mod event;
 pub mod fault;
 pub mod fault_log;
-pub mod fault_spec;
-#[doc(hidden)]
 pub mod fault_traits;
 #[doc(hidden)]
 pub mod figure;
@@ -56,42 +51,31 @@ pub mod format;
 pub mod generator;
 pub mod history;
 pub mod host;
-#[doc(hidden)]
 pub mod mapping;
-#[doc(hidden)]
 pub mod marker;
 pub mod model;
-#[doc(hidden)]
 pub mod note;
 pub mod operation;
-#[doc(hidden)]
 pub mod origin;
 pub mod outcome;
 pub mod plain;
 pub mod process;
-#[doc(hidden)]
 pub mod program;
 pub mod quantity;
 pub mod random;
-#[doc(hidden)]
 pub mod registered;
 #[doc(hidden)]
 pub mod rows;
-#[doc(hidden)]
 pub mod sorting;
-#[doc(hidden)]
 pub mod store;
 pub mod system;
 #[doc(hidden)]
 pub mod test_report;
-#[doc(hidden)]
 pub mod threads;
 pub mod time;
 pub mod trace;
-#[doc(hidden)]
 pub mod unsent;
 pub mod value;
-#[doc(hidden)]
 pub mod varint;
 pub mod verdict;
 mod vocabulary;

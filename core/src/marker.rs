@@ -1,6 +1,6 @@
 //! The fixed phrases that say what kind of error a history has recorded.
 //!
-//! Version 1 of the history format has only text for an error, and so do the released types [`Cause`] and [`Proof`].
+//! Version 1 of the history format has only text for an error, and so do [`Cause`] and [`Proof`].
 //! These phrases are therefore part of the format: their writers and readers share one declaration, and they never
 //! change.
 //!
@@ -26,6 +26,7 @@ pub enum Marker {
 }
 
 impl Marker {
+    /// The text by which such an error is recognised.
     pub const fn phrase(self) -> &'static str {
         match self {
             Marker::Unfit => "the fault does not fit the program",

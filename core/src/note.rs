@@ -1,6 +1,6 @@
 //! The kinds of note: what a trial observes and records in its history, beside operations and faults.
 //!
-//! [`Note`] and [`Noted`] are released, and have their kind as text. Whoever writes or selects a note names its kind
+//! [`Note`] and [`Noted`] have their kind as text. Whoever writes or selects a note names its kind
 //! here, so that a search for one variant finds both.
 
 use crate::fault_log::Noted;
@@ -129,30 +129,29 @@ impl NoteKind {
 }
 
 impl Note {
-    #[doc(hidden)]
+    /// Its kind, if this version knows it.
     pub fn kind(&self) -> Option<NoteKind> {
         NoteKind::named(self.f)
     }
 
-    #[doc(hidden)]
+    /// Whether it is of this kind.
     pub fn is(&self, kind: NoteKind) -> bool {
         self.f == kind.name()
     }
 }
 
 impl Noted {
-    #[doc(hidden)]
+    /// Its kind, if this version knows it.
     pub fn kind(&self) -> Option<NoteKind> {
         NoteKind::named(&self.f)
     }
 
-    #[doc(hidden)]
+    /// Whether it is of this kind.
     pub fn is(&self, kind: NoteKind) -> bool {
         self.f == kind.name()
     }
 
     /// Whether the final phase begins here.
-    #[doc(hidden)]
     pub fn begins_final_phase(&self) -> bool {
         self.is(NoteKind::Phase) && self.field("phase") == Some("final")
     }

@@ -13,8 +13,10 @@ const HELPERS: [&str; 4] = ["conftest.py", "testutil", "testutils", "testdata"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {
+    /// The test that was running, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
+    /// The phase of that test.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<TestPhase>,
     /// Places in the project as `path:line`, innermost first.
@@ -36,6 +38,7 @@ pub enum Role {
 }
 
 impl Origin {
+    /// What the caller is to the test.
     pub fn role(&self) -> Role {
         match (self.phase, self.frames.first()) {
             (Some(TestPhase::Setup | TestPhase::Teardown), _) => Role::Fixture,
@@ -54,6 +57,11 @@ impl Origin {
     pub fn is_apart_from(&self, frames: &[String]) -> bool {
         let is_shared = |own: &String| frames.iter().any(|other| path_of(own) == path_of(other));
         self.test.is_some() && !frames.is_empty() && !self.frames.iter().any(is_shared)
+    }
+
+    /// Whether its stack and the other one begin in the same file.
+    pub fn begins_like(&self, frames: &[String]) -> bool {
+        self.frames.last().zip(frames.last()).is_some_and(|(own, other)| path_of(own) == path_of(other))
     }
 
     /// The way through the code that has led to the call. Tests that take the same way through the application share it.

@@ -14,8 +14,11 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
+    /// The steps of a sequential specification.
     Model,
+    /// The operations of a workload.
     Generator,
+    /// A check of a whole history.
     Check,
 }
 
@@ -71,7 +74,12 @@ pub trait Connection: Send {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// The program reported an error, perhaps at this position of the request.
-    Error { message: String, at: Option<usize> },
+    Error {
+        /// Its text.
+        message: String,
+        /// The position.
+        at: Option<usize>,
+    },
     /// It did not answer in time.
     Silent,
     /// It exited or broke the protocol, as this clause says.

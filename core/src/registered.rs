@@ -1,4 +1,4 @@
-//! What the registries of this process have added, for released items that cannot be given a registry.
+//! What the registries of this process have added, for the `Deserialize` of plans and campaigns, which takes no registry.
 
 use std::sync::{PoisonError, RwLock};
 
@@ -7,15 +7,17 @@ use std::sync::{PoisonError, RwLock};
 pub struct Registered<T: 'static>(RwLock<&'static [T]>);
 
 impl<T: Copy> Registered<T> {
+    /// A list that begins with these entries.
     pub const fn new(built_in: &'static [T]) -> Self {
         Registered(RwLock::new(built_in))
     }
 
+    /// The entries, in the order in which they were added.
     pub fn all(&self) -> &'static [T] {
         *self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The previous list is never freed, since released functions return `&'static` entries.
+    /// The previous list is never freed, since callers hold `&'static` entries.
     pub fn add(&self, entry: T, name: fn(&T) -> &str) {
         let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let others = all.iter().copied().filter(|other| name(other) != name(&entry));

@@ -26,6 +26,15 @@ pub struct TestError {
     /// Whether it arose because a socket failed, or was closed by its peer.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_from_socket: bool,
+    /// Whether a timer or a deadline has caused it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_timer: bool,
+    /// The HTTP status of 500 or more that a failed assertion is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_status: Option<u16>,
+    /// Whether it is, or quotes, the error with which a fault has answered a call. The check decides that.
+    #[serde(skip)]
+    pub is_injected: bool,
 }
 
 impl TestError {
@@ -43,9 +52,11 @@ impl TestError {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Source {
-    /// From a plugin, or from JUnit XML.
+    /// From a plugin.
     #[default]
     Runner,
+    /// From JUnit XML, which names an error's type, but neither its base types nor its code.
+    Junit,
     /// From an exception in the command's output.
     PrintedError,
     /// From a message in the command's output that the test has written itself.

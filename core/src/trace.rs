@@ -11,7 +11,6 @@
 
 pub mod json;
 
-#[doc(hidden)]
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;

@@ -96,7 +96,6 @@ impl Verdict {
 
     /// Whether the anomaly at this position stands for a class that a checker program has listed. No limit on the
     /// number of anomalies may hide it.
-    #[doc(hidden)]
     pub fn leads_class(&self, position: usize) -> bool {
         let classes = self.figures.get(crate::figure::VIOLATIONS.name()).and_then(|it| it.as_object());
         classes.is_some_and(|classes| position < classes.len())

@@ -43,7 +43,6 @@ pub trait Workload: Vocabulary {
     ) -> LocalFuture<'a, Outcome<Self::Ret>>;
 
     /// The value to record for an indeterminate operation of which the client has reported a partial result.
-    #[doc(hidden)]
     fn encode_partial_result(&self, _op: &Self::Op, _result: &Value) -> Option<Value> {
         None
     }
@@ -68,13 +67,11 @@ pub trait Workload: Vocabulary {
     }
 
     /// The requests that the generator uses only if the clients serve them.
-    #[doc(hidden)]
     fn optional_requests(&self) -> &'static [OptionalRequest] {
         &[]
     }
 
     /// Why the generator has stopped before its time, if it has. The trial then ends.
-    #[doc(hidden)]
     fn failure(&self) -> Option<String> {
         None
     }

@@ -4,10 +4,8 @@
 
 use crate::LocalFuture;
 use crate::fault::{Fault, FaultId, Proof};
-use crate::fault_spec::FaultSpec;
 use crate::outcome::{Cause, Outcome};
-use crate::process::NodeId;
-use crate::process::{Process, Slot};
+use crate::process::{NodeId, Process, Slot};
 use crate::time::Time;
 
 /// The event for which the event loop waited.
@@ -52,42 +50,29 @@ pub trait World<O, R> {
     /// Begins to inject a fault. [`Wake::Injected`] reports the result.
     fn inject(&mut self, id: FaultId, fault: Fault);
 
-    /// As [`World::inject`], for any fault. An error says that this world has no such fault; then no
-    /// [`Wake::Injected`] follows.
-    fn inject_spec(&mut self, id: FaultId, fault: FaultSpec) -> Result<(), Cause> {
-        let standard = fault.to_fault().ok_or_else(|| format!("`{}` is not supported here", fault.name()))?;
-        self.inject(id, standard);
-        Ok(())
-    }
-
     /// Begins to heal a fault. [`Wake::Healed`] reports the result.
     fn heal(&mut self, id: FaultId);
 
     /// Begins to wait until the healed nodes are ready and their clients are open. If it returns `true`, the note
     /// The note `nodes-ready` follows.
-    #[doc(hidden)]
     fn await_readiness(&mut self) -> bool {
         false
     }
 
     /// A task that waits until these processes, one for each slot, have open clients. `None`: there is no wait.
-    #[doc(hidden)]
     fn reopen_clients(&self, _processes: &[Process]) -> Option<LocalFuture<'static, ()>> {
         None
     }
 
     /// Runs a task beside the clients, and ends the current [`World::wait`] when it is done. A simulation drops it.
-    #[doc(hidden)]
     fn spawn(&mut self, _task: LocalFuture<'static, ()>) {}
 
     /// The node that answered the slot's last operation, if its client has said so.
-    #[doc(hidden)]
     fn answered_by(&self, _slot: Slot) -> Option<NodeId> {
         None
     }
 
     /// The value to record for the slot's last operation, if that is indeterminate but has a partial result.
-    #[doc(hidden)]
     fn partial_result(&self, _slot: Slot) -> Option<crate::value::Value> {
         None
     }
@@ -98,5 +83,4 @@ pub trait World<O, R> {
 }
 
 /// The field of a [`NoteKind::NodesReady`](crate::note::NoteKind) that lists nodes, separated by spaces.
-#[doc(hidden)]
 pub const NOT_READY_FIELD: &str = "except";

@@ -14,7 +14,7 @@ pub(crate) fn send(socket: &UnixStream, descriptor: Option<BorrowedFd<'_>>) -> i
 }
 
 /// The descriptor of the next byte; `None` if it has none, or the other end is closed.
-pub(crate) fn receive(socket: &UnixStream) -> io::Result<Option<OwnedFd>> {
+pub(crate) fn receive(socket: &impl AsRawFd) -> io::Result<Option<OwnedFd>> {
     let mut byte = [0];
     let mut data = [IoSliceMut::new(&mut byte)];
     let mut space = nix::cmsg_space!(RawFd);

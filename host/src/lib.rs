@@ -18,11 +18,13 @@
 //! | [`redirect`] | leads a client program's connections to other addresses, and guards those of an application |
 //! | [`peers`] | which user has opened a connection |
 //! | [`sharing`] | finds out whether two trials would use the same files |
+//! | [`bounded`] | runs a program with a time limit |
 //! | [`process_group`] | runs a program outside a trial, and ends all its processes |
 //! | `keeper` | does the same for a program that uses the terminal |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
 //! | [`scratch`] | temporary directories that do not outlive a `kill -9` |
+//! | [`tree`] | copies a directory exactly |
 //! | [`memory`] | returns freed memory to the system |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
 
@@ -30,6 +32,7 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "shared types whose other side needs Linux"))]
 
 pub mod agent;
+pub mod bounded;
 #[cfg(target_os = "linux")]
 mod caller;
 #[cfg(target_os = "linux")]
@@ -56,6 +59,7 @@ pub mod shell;
 pub mod sidecar;
 pub mod signals;
 pub mod ssh;
+pub mod tree;
 
 #[cfg(test)]
 #[path = "../../tests/common/needs.rs"]

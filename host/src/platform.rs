@@ -16,7 +16,7 @@ pub fn is_in_container() -> bool {
 }
 
 /// The user who has started this process with `sudo`.
-pub fn sudo_user() -> Option<u32> {
+pub(crate) fn sudo_user() -> Option<u32> {
     if !nix::unistd::geteuid().is_root() {
         return None;
     }

@@ -8,8 +8,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::Condition;
 use crate::target::Reach;
 use crate::wording::{self, thousands};
-use elenchus_core::fault::{Fault, Lie, Target, liars_max};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultAction, Lie, Target, liars_max};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -22,9 +21,9 @@ pub(crate) const KIND: Definition = Definition {
     keys: &["targets", "max-duration"],
     nodes_min: 4,
     targets: &[Reach::One],
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.set_lie(node, fault.and_then(FaultSpec::mode)),
+        set: |cluster, node, fault| cluster.set_lie(node, fault.and_then(Fault::mode)),
         may_end_node: false,
     }),
     injected: |fault, effects| format!("{}: {}", wording::nodes(effects), wording::mode(fault)),
@@ -40,12 +39,11 @@ pub(crate) const KIND: Definition = Definition {
 };
 
 /// Why it is not possible on other clusters.
-#[doc(hidden)]
 pub const NO_LIARS: &str = "only the bundled cluster with `--protocol pbft` has Byzantine nodes";
 
 fn draw(rng: &mut Rng, nodes: &[NodeId], _: Reach) -> Fault {
     let liar = rng.pick(&nodes[..liars_max(nodes.len()).max(1)]).clone();
-    Fault::Byzantine { nodes: Target::Nodes(vec![liar]), lie: *rng.pick(&Lie::ALL) }
+    FaultAction::Byzantine { nodes: Target::Nodes(vec![liar]), lie: *rng.pick(&Lie::ALL) }.into()
 }
 
 /// What a liar does, for people.

@@ -10,8 +10,7 @@ use crate::node_state::{Effect, Effects, NodeStates, RunState};
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{ClockFault, Fault, FaultId};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{ClockFault, Fault, FaultAction, FaultId};
 use elenchus_core::marker::Marker;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -32,7 +31,7 @@ pub(crate) const KIND: Definition = Definition {
     },
     draw: |drawer, nodes, reach| {
         let mode = (!drawer.settings.modes.is_empty()).then(|| drawer.mode());
-        draw_within(&mut drawer.rng, nodes, reach, mode, drawer.settings.max_skew_ms()).into()
+        draw_within(&mut drawer.rng, nodes, reach, mode, drawer.settings.max_skew_ms())
     },
     bound: limit_drift,
     // A drift shows after so long.
@@ -61,10 +60,10 @@ pub(crate) const KIND: Definition = Definition {
 /// The smallest jump that is drawn, milliseconds. Half of it must exceed the error of a measurement.
 pub const DELTA_MS_MIN: i64 = 100;
 /// The largest jump.
-pub const DELTA_MS_MAX: i64 = 60_000;
+pub(crate) const DELTA_MS_MAX: i64 = 60_000;
 /// The largest jump on a majority. A clock that jumps back (as it does when a jump ahead heals) delays its
 /// node's timers for as long: the cluster works without a minority, but not without a majority.
-pub const DELTA_MS_MAJORITY: i64 = 1_000;
+pub(crate) const DELTA_MS_MAJORITY: i64 = 1_000;
 
 const MODES: [&str; 3] = ["bump", "strobe", "drift"];
 
@@ -94,11 +93,11 @@ fn draw_within(
             ClockFault::Drift { rate_ppm: if delta_ms < 0 { -rate_ppm } else { rate_ppm } }
         }
     };
-    Fault::Clock { nodes: target::draw(rng, nodes, reach), skew }
+    FaultAction::Clock { nodes: target::draw(rng, nodes, reach), skew }.into()
 }
 
 /// Slows a drift down, so that it stays within `max-skew` until it is healed.
-fn limit_drift(drawer: &mut Drawer<'_>, fault: &mut FaultSpec, lasts_ms: u64) {
+fn limit_drift(drawer: &mut Drawer<'_>, fault: &mut Fault, lasts_ms: u64) {
     // Healing takes a moment too.
     const HEALING_MS: u64 = 500;
     if let (Some(ClockFault::Drift { rate_ppm }), Some(max_ms)) =
@@ -219,7 +218,7 @@ pub(crate) async fn confirm_correction(
     Ok(())
 }
 
-fn injected(fault: &FaultSpec, effects: &Effects) -> String {
+fn injected(fault: &Fault, effects: &Effects) -> String {
     let what = fault.mode().map(|skew| match skew {
         ClockFault::Bump { delta_ms } => format!("jumps by {delta_ms} ms"),
         ClockFault::Strobe { delta_ms, period_ms } => {
@@ -302,7 +301,7 @@ mod tests {
         let (nodes, mut rng) = (NodeId::numbered(5), Seed(3).rng());
         let mut kinds = HashSet::new();
         for reach in [Reach::Majority, Reach::All].repeat(200) {
-            let Fault::Clock { skew, .. } = draw(&mut rng, &nodes, reach) else {
+            let FaultAction::Clock { skew, .. } = draw(&mut rng, &nodes, reach).action else {
                 panic!("a clock fault was asked for")
             };
             kinds.insert(std::mem::discriminant(&skew));
@@ -367,7 +366,7 @@ mod tests {
         trial.cluster.is_unfit.set(true);
         let refused = trial.try_inject(1, &second).expect_err("the program waits by its wall clock");
         assert!(refused.0.contains(UNFIT) && refused.0.starts_with("n2: "), "{refused}");
-        trial.inject(2, &Fault::Kill { nodes: nodes(&["n2"]) });
+        trial.inject(2, &FaultAction::Kill { nodes: nodes(&["n2"]) }.into());
         assert!(trial.heal(2).hit, "other faults still work");
         let healed = trial.heal(1);
         assert!(!healed.hit && healed.text.contains(UNFIT), "{}", healed.text);
@@ -379,7 +378,10 @@ mod tests {
     #[test]
     fn a_drift_is_proven_when_it_heals() {
         let trial = Trial::new();
-        let drift = Fault::Clock { nodes: nodes(&["n2"]), skew: ClockFault::Drift { rate_ppm: 100_000 } };
+        let drift = Fault::from(FaultAction::Clock {
+            nodes: nodes(&["n2"]),
+            skew: ClockFault::Drift { rate_ppm: 100_000 },
+        });
         assert!(!trial.inject(0, &drift).hit);
         trial.cluster.states.borrow_mut().get_mut(&NodeId::new("n2")).expect("a node").offset_ns =
             300_000_000;

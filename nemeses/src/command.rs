@@ -4,8 +4,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::{NodeFault, NodeStates};
 use crate::target;
 use elenchus_core::cluster::{Cluster, FaultPhase};
-use elenchus_core::fault::{FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 
@@ -15,7 +14,7 @@ pub(crate) const KIND: Definition = Definition {
     selection: Selection::Named,
     keys: &["inject", "heal", "proof", "restart", "timeout", "env", "targets", "roles", "max-duration"],
     draw: |drawer, nodes, reach| {
-        FaultSpec::command(drawer.kind.as_str(), target::draw(&mut drawer.rng, nodes, reach))
+        Fault::command(drawer.kind.as_str(), target::draw(&mut drawer.rng, nodes, reach))
     },
     disables_nodes: |_| false,
     injection: Injection::Commands,
@@ -67,14 +66,14 @@ mod tests {
     use crate::testing::{DOWN, Trial, block_on, kill, nodes};
     use std::task::{Context, Waker};
 
-    fn upgrading() -> (Trial, FaultSpec) {
+    fn upgrading() -> (Trial, Fault) {
         let trial = Trial::new();
         let nemesis = Nemesis::of(&trial.cluster).restarting(vec![("upgrade".into(), FaultPhase::Inject)]);
-        (Trial { nemesis, ..trial }, FaultSpec::command("upgrade", nodes(&["n2"])))
+        (Trial { nemesis, ..trial }, Fault::command("upgrade", nodes(&["n2"])))
     }
 
-    fn inject(trial: &Trial, id: u32, fault: &FaultSpec) -> Result<Proof, Cause> {
-        block_on(trial.nemesis.inject_spec(&trial.cluster, FaultId(id), fault))
+    fn inject(trial: &Trial, id: u32, fault: &Fault) -> Result<Proof, Cause> {
+        block_on(trial.nemesis.inject(&trial.cluster, FaultId(id), fault))
     }
 
     #[test]
@@ -102,7 +101,7 @@ mod tests {
         assert!(trial.cluster.is_healthy());
         trial.cluster.recover();
         trial.cluster.hang("Inject upgrade n2");
-        let mut hanging = Box::pin(trial.nemesis.inject_spec(&trial.cluster, FaultId(1), &upgrade));
+        let mut hanging = Box::pin(trial.nemesis.inject(&trial.cluster, FaultId(1), &upgrade));
         assert!((0..20).all(|_| hanging.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending()));
         drop(hanging);
         assert_eq!(trial.cluster.node("n2"), DOWN);

@@ -6,7 +6,7 @@ use crate::kind::{Definition, Injection, Place, Selection, check_percent};
 use crate::node_state::Condition;
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
-use elenchus_core::fault_spec::{CONNECTIONS, ConnectionFault, FaultSpec};
+use elenchus_core::fault::{CONNECTIONS, ConnectionFault, Fault, FaultAction};
 use elenchus_core::process::NodeId;
 
 pub(crate) const KIND: Definition = Definition {
@@ -22,7 +22,7 @@ pub(crate) const KIND: Definition = Definition {
     duration_ms_min: 1_000,
     disables_nodes: |_| false,
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.disrupt_connections(node, fault.and_then(FaultSpec::mode)),
+        set: |cluster, node, fault| cluster.disrupt_connections(node, fault.and_then(Fault::mode)),
         may_end_node: false,
     }),
     injected: |fault, effects| format!("to {}", wording::counted_later(effects, fault, "request")),
@@ -39,7 +39,7 @@ pub(crate) const KIND: Definition = Definition {
 
 const DELAY_MS_MAX: u64 = 1_000;
 
-fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> Fault {
     let (mode, rng) = (drawer.mode(), &mut drawer.rng);
     let percent = rng.between(10, 40) as u8;
     let mode = match mode {
@@ -53,7 +53,7 @@ fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
         "drop-reply" => ConnectionFault::DropReply { percent },
         _ => ConnectionFault::Reset { percent },
     };
-    FaultSpec::connections(target::draw(rng, nodes, reach), mode)
+    FaultAction::Connections { nodes: target::draw(rng, nodes, reach), mode }.into()
 }
 
 /// What happens to the requests, for people.
@@ -62,7 +62,7 @@ pub fn describe(fault: ConnectionFault) -> String {
         ConnectionFault::DropRequest { .. } => "are dropped".to_owned(),
         ConnectionFault::DelayRequest { ms, .. } => format!("are delayed by {ms} ms"),
         ConnectionFault::DropReply { .. } => "lose their reply".to_owned(),
-        _ => "have their connection reset".to_owned(),
+        ConnectionFault::Reset { .. } => "have their connection reset".to_owned(),
     };
     format!("{} % of requests {what}", fault.percent())
 }

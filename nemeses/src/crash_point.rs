@@ -5,11 +5,10 @@ use crate::draw::Drawer;
 use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::Condition;
 use crate::target::{self, Reach};
-use crate::{Colours, FaultName, disk, wording};
+use crate::{Colours, FaultKind, disk, wording};
 use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint, PointName};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
+use elenchus_core::fault::{Fault, FaultAction};
 use elenchus_core::process::NodeId;
-use serde::Deserialize;
 
 pub(crate) const KIND: Definition = Definition {
     name: CRASH_POINT,
@@ -22,8 +21,8 @@ pub(crate) const KIND: Definition = Definition {
     check,
     draw,
     bound: |_, fault, lasts_ms| {
-        if let FaultAction::Other { mode, .. } = &mut fault.action {
-            mode["within_ms"] = (lasts_ms / 4 * 3).into();
+        if let Some(point) = fault.mode_mut::<CrashPoint>() {
+            point.within_ms = Some(lasts_ms / 4 * 3);
         }
     },
     // It spends most of its time waiting for a rare point.
@@ -31,7 +30,10 @@ pub(crate) const KIND: Definition = Definition {
     ends_processes: true,
     promise: Some("a node recovers from a crash at any file operation"),
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.set_condition(node, CRASH_POINT, fault.cloned()),
+        set: |cluster, node, fault| {
+            let files = fault.and_then(|fault| fault.files.clone());
+            cluster.arm_crash_point(node, fault.and_then(Fault::mode), files)
+        },
         may_end_node: true,
     }),
     injected: |fault, effects| format!("{}: armed: {}", wording::nodes(effects), wording::mode(fault)),
@@ -45,15 +47,13 @@ pub(crate) const KIND: Definition = Definition {
     ..Definition::USUAL
 };
 
-fn check(fault: &FaultSpec) -> Result<(), String> {
-    let FaultAction::Other { mode, .. } = &fault.action else { return Ok(()) };
-    match CrashPoint::deserialize(mode)
-        .map_err(|why| format!("mode: {why}").replace("within_ms", "within"))?
-    {
+fn check(fault: &Fault) -> Result<(), String> {
+    let FaultAction::CrashPoint { mode, .. } = &fault.action else { return Ok(()) };
+    match mode {
         CrashPoint { action: Action::Fail, after: Some(_), .. } => {
             Err("a call can only fail `before` its operation".into())
         }
-        CrashPoint { prefer, .. } => check_names(&prefer).map_err(|why| format!("mode: prefer: {why}")),
+        CrashPoint { prefer, .. } => check_names(prefer).map_err(|why| format!("mode: prefer: {why}")),
     }
 }
 
@@ -68,18 +68,17 @@ pub fn check_names(points: &[String]) -> Result<(), String> {
 }
 
 /// Whether it waits for certain points. Many are passed only while a node recovers from the fault before.
-pub(crate) fn is_aimed(fault: &FaultSpec) -> bool {
+pub(crate) fn is_aimed(fault: &Fault) -> bool {
     fault.mode().is_some_and(|point: CrashPoint| !point.prefer.is_empty())
 }
 
-fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> Fault {
     // Many systems that survive any crash promise nothing about I/O errors.
-    let may_fail =
-        !drawer.settings.modes.is_empty() || drawer.options.faults.contains(&FaultName::Disk.into());
+    let may_fail = !drawer.settings.modes.is_empty() || drawer.options.faults.contains(&FaultKind::Disk);
     let mode = std::iter::repeat_with(|| drawer.mode()).find(|mode| may_fail || *mode != "fail");
     let action = mode.and_then(Action::named).expect("each mode is an action");
     let point = CrashPoint { prefer: drawer.settings.prefer.clone(), ..CrashPoint::anywhere(action) };
-    FaultSpec::other(CRASH_POINT, target::draw(&mut drawer.rng, nodes, reach), point)
+    FaultAction::CrashPoint { nodes: target::draw(&mut drawer.rng, nodes, reach), mode: point }.into()
 }
 
 fn describe(point: CrashPoint) -> String {

@@ -8,7 +8,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::{Effect, NodeFault, RunState};
 use crate::target::{self, Reach};
 use crate::{Colours, disk, kill, wording};
-use elenchus_core::fault::{Fault, FileDamage};
+use elenchus_core::fault::{Fault, FaultAction, FileDamage};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -21,7 +21,7 @@ pub(crate) const KIND: Definition = Definition {
     keys: &["targets", "roles", "files", "max-duration"],
     // One node is enough to lose what it had promised; with two the cluster may lose data.
     targets: &[Reach::One],
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     ends_processes: true,
     injection: Injection::Stop(|fault| Some(NodeFault::Damage(fault.mode()?, fault.files.clone()))),
     injected: |_, effects| wording::each(effects, injected),
@@ -46,7 +46,7 @@ pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
         1 => FileDamage::Truncate,
         _ => FileDamage::Rollback,
     };
-    Fault::Damage { nodes: target::draw(rng, nodes, reach), harm }
+    FaultAction::Damage { nodes: target::draw(rng, nodes, reach), harm }.into()
 }
 
 /// Which damage this is, for people.
@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn files_are_damaged_only_while_their_node_is_down() {
         let trial = Trial::new();
-        let damaged = trial.inject(0, &Fault::Damage { nodes: nodes(&["n4"]), harm: FileDamage::BitFlip });
+        let damaged =
+            trial.inject(0, &FaultAction::Damage { nodes: nodes(&["n4"]), harm: FileDamage::BitFlip }.into());
         assert_eq!((damaged.hit, damaged.text.as_str()), (true, "n4: bit 3 of log"));
         assert_eq!(trial.cluster.calls(), ["kill n4", "damage n4"]);
         trial.heal(0);
@@ -82,7 +83,7 @@ mod tests {
     fn damage_that_failed_is_not_tried_again_when_it_heals() {
         let trial = Trial::new();
         trial.cluster.fail("damage n4");
-        let fault = Fault::Damage { nodes: nodes(&["n4"]), harm: FileDamage::Truncate };
+        let fault = Fault::from(FaultAction::Damage { nodes: nodes(&["n4"]), harm: FileDamage::Truncate });
         assert!(trial.try_inject(0, &fault).is_err());
         trial.cluster.recover();
         assert!(!trial.heal(0).hit);

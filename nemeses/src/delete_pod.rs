@@ -4,24 +4,23 @@
 use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::Condition;
 use crate::{Colours, target, wording};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
-
-const NAME: &str = "delete-pod";
+use elenchus_core::cluster::FaultPhase;
+use elenchus_core::fault::{DELETE_POD, FaultAction};
 
 pub(crate) const KIND: Definition = Definition {
-    name: NAME,
+    name: DELETE_POD,
     description: "delete Kubernetes pods gracefully, and wait for their replacements",
     colours: Some(Colours { light: 0xdc2626, dark: 0xdc2626 }),
     selection: Selection::Named,
-    check: |fault| match &fault.action {
-        FaultAction::Other { mode, .. } if !mode.is_null() => Err(format!("`{NAME}` does not take `mode`")),
-        _ => Ok(()),
+    draw: |drawer, nodes, reach| {
+        FaultAction::DeletePod { nodes: target::draw(&mut drawer.rng, nodes, reach) }.into()
     },
-    draw: |drawer, nodes, reach| FaultSpec::other(NAME, target::draw(&mut drawer.rng, nodes, reach), ()),
     deposes_leaders: true,
     ends_processes: true,
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.set_condition(node, NAME, fault.cloned()),
+        set: |cluster, node, fault| {
+            cluster.delete_pod(node, if fault.is_some() { FaultPhase::Inject } else { FaultPhase::Heal })
+        },
         may_end_node: true,
     }),
     injected: |_, effects| format!("{}: deletion requested", wording::nodes(effects)),

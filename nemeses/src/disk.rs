@@ -5,8 +5,7 @@ use crate::kind::{Definition, Injection, Place};
 use crate::node_state::Condition;
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
-use elenchus_core::fault::{DiskFault, Fault};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{DiskFault, Fault, FaultAction};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -15,12 +14,12 @@ pub(crate) const KIND: Definition = Definition {
     description: "make disks sync slowly, fill up, or fail",
     colours: Some(Colours { light: 0xf8bc99, dark: 0x98410f }),
     describe: |fault| fault.mode().map(describe),
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     disables_nodes: |fault| !matches!(fault.mode(), Some(DiskFault::SlowSync { .. })),
     ends_processes: true,
     promise: Some("a full or failing disk loses no data"),
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.ail(node, fault.and_then(FaultSpec::mode)),
+        set: |cluster, node, fault| cluster.ail(node, fault.and_then(Fault::mode)),
         may_end_node: true,
     }),
     injected: |fault, effects| wording::counted_later(effects, fault, "call"),
@@ -54,7 +53,7 @@ pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
         1 => DiskFault::Full,
         _ => DiskFault::Failing,
     };
-    Fault::Disk { nodes: target::draw(rng, nodes, reach), ailment }
+    FaultAction::Disk { nodes: target::draw(rng, nodes, reach), ailment }.into()
 }
 
 /// Which fault the disk has, for people.
@@ -76,8 +75,8 @@ mod tests {
     fn a_node_that_ended_because_of_its_disk_is_started_when_the_fault_heals() {
         let trial = Trial::new();
         let clock = ClockFault::Bump { delta_ms: 8_000 };
-        trial.inject(1, &Fault::Clock { nodes: nodes(&["n1"]), skew: clock });
-        trial.inject(0, &Fault::Disk { nodes: nodes(&["n1"]), ailment: DiskFault::Failing });
+        trial.inject(1, &FaultAction::Clock { nodes: nodes(&["n1"]), skew: clock }.into());
+        trial.inject(0, &FaultAction::Disk { nodes: nodes(&["n1"]), ailment: DiskFault::Failing }.into());
         trial.cluster.states.borrow_mut().insert(NodeId::new("n1"), DOWN);
         trial.heal(0);
         let now = trial.cluster.node("n1");
@@ -89,7 +88,7 @@ mod tests {
     #[test]
     fn a_node_that_ended_is_also_started_if_a_pause_outlasts_the_fault() {
         let trial = Trial::new();
-        trial.inject(0, &Fault::Disk { nodes: nodes(&["n1"]), ailment: DiskFault::Failing });
+        trial.inject(0, &FaultAction::Disk { nodes: nodes(&["n1"]), ailment: DiskFault::Failing }.into());
         trial.inject(1, &crate::testing::pause(&["n1"]));
         trial.cluster.states.borrow_mut().insert(NodeId::new("n1"), DOWN);
         trial.heal(0);

@@ -4,9 +4,8 @@ use crate::mix::Aim;
 use crate::options::FaultSettings;
 use crate::plan::{DrawOptions, Role};
 use crate::target::minority;
-use crate::{FaultKind, FaultName, partition};
-use elenchus_core::fault::{Cut, Fault};
-use elenchus_core::fault_spec::FaultSpec;
+use crate::{FaultKind, partition};
+use elenchus_core::fault::{Cut, Fault, FaultAction};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -28,7 +27,7 @@ impl<'o> Drawer<'o> {
 
     /// The fault at `now`, and how many nodes a majority has to do without while it lasts. `room`: how many more
     /// it can do without.
-    pub fn draw(&mut self, aim: Aim, now: u64, room: usize) -> (FaultSpec, usize) {
+    pub fn draw(&mut self, aim: Aim, now: u64, room: usize) -> (Fault, usize) {
         let role = self.role(aim);
         let all = &self.options.nodes;
         let nodes = match role {
@@ -41,7 +40,7 @@ impl<'o> Drawer<'o> {
                 let (fault, load) = limited(partition::draw(&mut self.rng, nodes, shape), nodes.len(), room);
                 let mode = self.options.seed.stream("manner").nth(now);
                 let resets = self.options.resets && mode.rng().chance(1, 4);
-                (FaultSpec::from(if resets { partition::with_resets(fault) } else { fault }), load)
+                (if resets { partition::with_resets(fault) } else { fault }, load)
             }
             Aim::Target(reach) => {
                 let definition = self.kind.definition();
@@ -60,7 +59,7 @@ impl<'o> Drawer<'o> {
     /// The nodes that a fault may affect. Damage adds up, so it stays on one minority.
     fn candidates(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let mut candidates = nodes.to_vec();
-        if self.options.confines_damage && self.kind == FaultName::Damage {
+        if self.options.confines_damage && self.kind == FaultKind::Damage {
             self.options.seed.stream("damaged").rng().shuffle(&mut candidates);
             candidates.truncate(minority(nodes.len()).max(1));
         }
@@ -96,12 +95,12 @@ impl<'o> Drawer<'o> {
 /// The same partition with its load. If there is no room for all companions of the leaders, some are left
 /// out.
 fn limited(mut fault: Fault, nodes: usize, room: usize) -> (Fault, usize) {
-    let load = match &mut fault {
-        Fault::Partition { cut: Cut::Primaries { companions }, .. } => {
+    let load = match &mut fault.action {
+        FaultAction::Partition { cut: Cut::Primaries { companions }, .. } => {
             companions.truncate(room.saturating_sub(1));
             companions.len() + 1
         }
-        Fault::Partition { shape, .. } => partition::load(*shape, nodes),
+        FaultAction::Partition { shape, .. } => partition::load(*shape, nodes),
         _ => 0,
     };
     (fault, load)
@@ -110,10 +109,9 @@ fn limited(mut fault: Fault, nodes: usize, room: usize) -> (Fault, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::schedule_options;
+    use crate::testing::draw_options;
     use crate::{NemesisOptions, TimedFault};
-    use elenchus_core::fault::{ClockFault, PacketFault, Target};
-    use elenchus_core::fault_spec::ConnectionFault;
+    use elenchus_core::fault::{ClockFault, ConnectionFault, PacketFault, Target};
     use elenchus_core::process::NodeId;
 
     /// The faults of one kind in 100 plans. `pd` runs on three of five nodes and has a leader; `kv` runs on all.
@@ -122,7 +120,7 @@ mod tests {
         let instances =
             ["n1/pd", "n2/pd", "n3/pd", "n1/kv", "n2/kv", "n3/kv", "n4/kv", "n5/kv"].map(NodeId::new);
         let plan = |seed| {
-            let mut options = DrawOptions::from(&schedule_options(seed));
+            let mut options = draw_options(seed);
             options.faults = vec![kind.parse().unwrap()];
             options.roles = vec![Role::of("pd", &instances, true), Role::of("kv", &instances, false)];
             options.client_nodes.truncate(2);
@@ -133,7 +131,7 @@ mod tests {
         faults
     }
 
-    fn is_within(fault: &FaultSpec, count: usize) -> bool {
+    fn is_within(fault: &Fault, count: usize) -> bool {
         let nodes = NodeId::numbered(count);
         match (fault.nodes(), fault.partition()) {
             (Some(Target::Nodes(named)), _) => named.iter().all(|node| nodes.contains(node)),

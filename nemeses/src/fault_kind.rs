@@ -1,29 +1,57 @@
-//! Every kind of fault that can be selected. It succeeds [`FaultName`], which cannot grow.
+//! Every kind of fault that can be selected.
 
+use crate::Colours;
 use crate::kind::Definition;
 use crate::target::Reach;
-use crate::{Colours, FaultName, KINDS, command, connections, scenario};
+use elenchus_core::fault::{Fault, FaultAction};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
 /// A kind of fault, by the name that the command line and campaign files take.
+///
+/// Seeds draw the kinds in this order, and plans and reports list them so. A new one is therefore added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-#[non_exhaustive]
 pub enum FaultKind {
-    /// A partition, a kill or another kind of [`FaultName`].
-    Standard(FaultName),
+    /// Links between nodes are cut.
+    Partition,
+    /// Processes are killed.
+    Kill,
+    /// Processes are paused and later resumed.
+    Pause,
+    /// Clocks are skewed.
+    Clock,
+    /// Packets are delayed, lost, duplicated, reordered, corrupted or slow.
+    Packets,
+    /// Power fails, and unsynced writes are lost.
+    Power,
+    /// Disks are slow, full or failing.
+    Disk,
+    /// Files are corrupted, truncated or rolled back.
+    Damage,
+    /// CPU time or memory is limited.
+    Resources,
+    /// Members are removed and added back.
+    Membership,
+    /// Nodes lie.
+    Byzantine,
     /// The connections of clients fail.
     Connections,
     /// The commands that the campaign defines under this name.
     Command(String),
     /// [Scenarios](crate::scenario), whose steps are faults of the other kinds.
     Scenarios,
-    /// Any later built-in fault, by its position in the table.
-    #[doc(hidden)]
-    #[non_exhaustive]
-    Other(usize),
+    /// Nodes crash at a file operation.
+    CrashPoint,
+    /// Kubernetes pods are deleted.
+    DeletePod,
+    /// Nodes are shut down gracefully.
+    Stop,
+    /// Nodes get a new version.
+    Upgrade,
+    /// Single threads are held.
+    Threads,
 }
 
 /// Words that mean something else in a list of faults, in `[nemesis]` or in a history.
@@ -33,8 +61,27 @@ const NAME_BYTES_MAX: usize = 40;
 impl FaultKind {
     /// The kinds that need no definition in a campaign.
     pub fn builtin() -> impl Iterator<Item = FaultKind> {
-        let released = FaultName::ALL.into_iter().map(FaultKind::Standard).chain([FaultKind::Connections]);
-        released.chain((FaultName::ALL.len() + 1..KINDS.len()).map(FaultKind::Other))
+        use FaultKind::*;
+        [
+            Partition,
+            Kill,
+            Pause,
+            Clock,
+            Packets,
+            Power,
+            Disk,
+            Damage,
+            Resources,
+            Membership,
+            Byzantine,
+            Connections,
+            CrashPoint,
+            DeletePod,
+            Stop,
+            Upgrade,
+            Threads,
+        ]
+        .into_iter()
     }
 
     /// The built-in kinds and `scenarios`.
@@ -43,25 +90,62 @@ impl FaultKind {
     }
 
     /// Everything that Elenchus knows about this kind.
-    #[doc(hidden)]
     pub fn definition(&self) -> &'static Definition {
         match self {
-            FaultKind::Standard(name) => name.definition(),
-            FaultKind::Connections => &connections::KIND,
-            FaultKind::Command(_) => &command::KIND,
-            FaultKind::Scenarios => &scenario::KIND,
-            FaultKind::Other(at) => &KINDS[*at],
+            FaultKind::Partition => &crate::partition::KIND,
+            FaultKind::Kill => &crate::kill::KIND,
+            FaultKind::Pause => &crate::pause::KIND,
+            FaultKind::Clock => &crate::clock::KIND,
+            FaultKind::Packets => &crate::packets::KIND,
+            FaultKind::Power => &crate::power::KIND,
+            FaultKind::Disk => &crate::disk::KIND,
+            FaultKind::Damage => &crate::damage::KIND,
+            FaultKind::Resources => &crate::resources::KIND,
+            FaultKind::Membership => &crate::membership::KIND,
+            FaultKind::Byzantine => &crate::byzantine::KIND,
+            FaultKind::Connections => &crate::connections::KIND,
+            FaultKind::Command(_) => &crate::command::KIND,
+            FaultKind::Scenarios => &crate::scenario::KIND,
+            FaultKind::CrashPoint => &crate::crash_point::KIND,
+            FaultKind::DeletePod => &crate::delete_pod::KIND,
+            FaultKind::Stop => &crate::stop::KIND,
+            FaultKind::Upgrade => &crate::upgrade::KIND,
+            FaultKind::Threads => &crate::threads::KIND,
         }
     }
 
-    /// The name: that of [`FaultSpec::name`](elenchus_core::fault_spec::FaultSpec::name).
-    pub fn as_str(&self) -> &str {
-        if let FaultKind::Command(name) = self { name } else { self.definition().name }
+    /// The kind of this fault.
+    pub fn of(fault: &Fault) -> FaultKind {
+        match &fault.action {
+            FaultAction::Partition { .. } => FaultKind::Partition,
+            FaultAction::Kill { .. } => FaultKind::Kill,
+            FaultAction::Pause { .. } => FaultKind::Pause,
+            FaultAction::Clock { .. } => FaultKind::Clock,
+            FaultAction::Packets { .. } => FaultKind::Packets,
+            FaultAction::Power { .. } => FaultKind::Power,
+            FaultAction::Disk { .. } => FaultKind::Disk,
+            FaultAction::Damage { .. } => FaultKind::Damage,
+            FaultAction::Resources { .. } => FaultKind::Resources,
+            FaultAction::Membership { .. } => FaultKind::Membership,
+            FaultAction::Byzantine { .. } => FaultKind::Byzantine,
+            FaultAction::Connections { .. } => FaultKind::Connections,
+            FaultAction::Command { name, .. } => FaultKind::Command(name.clone()),
+            FaultAction::CrashPoint { .. } => FaultKind::CrashPoint,
+            FaultAction::DeletePod { .. } => FaultKind::DeletePod,
+            FaultAction::Stop { .. } => FaultKind::Stop,
+            FaultAction::Upgrade { .. } => FaultKind::Upgrade,
+            FaultAction::Threads { .. } => FaultKind::Threads,
+        }
     }
 
-    /// The same kind as a [`FaultName`], if it is one.
-    pub fn standard(&self) -> Option<FaultName> {
-        if let FaultKind::Standard(name) = self { Some(*name) } else { None }
+    /// Whether it was built in after command faults, so that a campaign may define one of the same name.
+    pub fn may_clash_with_command(&self) -> bool {
+        *self > FaultKind::Scenarios
+    }
+
+    /// The name: that of [`Fault::name`].
+    pub fn as_str(&self) -> &str {
+        if let FaultKind::Command(name) = self { name } else { self.definition().name }
     }
 
     /// One line for `elenchus list`.
@@ -87,18 +171,6 @@ impl FaultKind {
     /// Its colours in the report; `None` for a command, whose colours the report chooses.
     pub fn colours(&self) -> Option<Colours> {
         self.definition().colours
-    }
-}
-
-impl From<FaultName> for FaultKind {
-    fn from(name: FaultName) -> FaultKind {
-        FaultKind::Standard(name)
-    }
-}
-
-impl PartialEq<FaultName> for FaultKind {
-    fn eq(&self, name: &FaultName) -> bool {
-        self.standard() == Some(*name)
     }
 }
 
@@ -154,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_name_is_builtin_or_a_command() {
-        assert_eq!("kill".parse(), Ok(FaultKind::Standard(FaultName::Kill)));
+        assert_eq!("kill".parse(), Ok(FaultKind::Kill));
         assert_eq!("connections".parse(), Ok(FaultKind::Connections));
         assert_eq!("move-leader".parse(), Ok(FaultKind::Command("move-leader".into())));
         for name in ["", "Kill", "all", "leader", "a b", "../x", "-x", &"x".repeat(41)] {

@@ -5,7 +5,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::{Effect, Effects, NodeFault, RunState};
 use crate::target::{self, Reach, names};
 use elenchus_core::cluster::ProcessCounts;
-use elenchus_core::fault::Fault;
+use elenchus_core::fault::{Fault, FaultAction};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -14,7 +14,7 @@ pub(crate) const KIND: Definition = Definition {
     description: "kill -9 and restart: one node, a minority, a majority, all, the leaders",
     colours: Some(Colours { light: 0xf2805d, dark: 0xf17b95 }),
     selection: Selection::Default,
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     deposes_leaders: true,
     ends_processes: true,
     injection: Injection::Stop(|_| Some(NodeFault::Kill)),
@@ -39,7 +39,7 @@ pub(crate) const KIND: Definition = Definition {
 
 /// Draws a kill with this reach.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
-    Fault::Kill { nodes: target::draw(rng, nodes, reach) }
+    FaultAction::Kill { nodes: target::draw(rng, nodes, reach) }.into()
 }
 
 /// Processes by name, for people: `postgres (6), sh`.

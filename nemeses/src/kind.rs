@@ -1,17 +1,17 @@
-//! What each fault's file defines: a constant `KIND`, which the table in `lib.rs` lists.
+//! What each fault's file defines: a constant `KIND`, which [`FaultKind::definition`] returns.
 
 use crate::TimedFault;
 use crate::draw::Drawer;
 use crate::node_state::{Condition, Effect, Effects, NodeFault};
 use crate::operator::Procedure;
 use crate::target::Reach;
-use crate::{Colours, KINDS, command};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
+use crate::{Colours, FaultKind};
+use elenchus_core::fault::{Fault, FaultAction};
 use elenchus_core::process::NodeId;
 
 /// A kind of fault.
 pub struct Definition {
-    /// The name of [`FaultSpec::name`], which the command line and campaign files take.
+    /// The name of [`Fault::name`], which the command line and campaign files take.
     pub name: &'static str,
     /// How a trial gets it.
     pub selection: Selection,
@@ -20,33 +20,31 @@ pub struct Definition {
     /// The words that the key `modes` may list.
     pub(crate) modes: &'static [&'static str],
     /// Refuses a scheduled fault whose values are out of range.
-    pub check: fn(&FaultSpec) -> Result<(), String>,
+    pub check: fn(&Fault) -> Result<(), String>,
 
     /// How many nodes a cluster must have.
     pub(crate) nodes_min: usize,
     /// The targets that it can be given.
     pub(crate) targets: &'static [Reach],
     /// Draws a fault with this target.
-    pub(crate) draw: fn(&mut Drawer<'_>, &[NodeId], Reach) -> FaultSpec,
+    pub(crate) draw: fn(&mut Drawer<'_>, &[NodeId], Reach) -> Fault,
     /// Draws all its faults with their times, if they do not simply recur.
     pub(crate) plan: Option<fn(&mut Drawer<'_>) -> Vec<TimedFault>>,
     /// Keeps a drawn fault that lasts so many milliseconds within the campaign's bounds.
-    pub(crate) bound: fn(&mut Drawer<'_>, &mut FaultSpec, u64),
+    pub(crate) bound: fn(&mut Drawer<'_>, &mut Fault, u64),
     /// A drawn fault that leaves a majority lasts at least so long: less has no visible effect.
     pub(crate) duration_ms_min: u64,
     /// The least duration of this drawn fault, even if the system fails over at once.
-    pub(crate) needs_ms: fn(&FaultSpec) -> u64,
+    pub(crate) needs_ms: fn(&Fault) -> u64,
     /// Whether a drawn fault that leaves no majority can be short instead.
     pub(crate) can_be_short: bool,
     /// Whether a majority has to do without the affected nodes.
-    pub(crate) disables_nodes: fn(&FaultSpec) -> bool,
+    pub(crate) disables_nodes: fn(&Fault) -> bool,
     /// Whether an affected leader loses leadership.
     pub(crate) deposes_leaders: bool,
     /// Whether the processes of an affected node end when a drawn fault is injected.
-    #[doc(hidden)]
     pub ends_processes: bool,
     /// What a system must promise for it. A hunt that lacks such a fault suggests it.
-    #[doc(hidden)]
     pub promise: Option<&'static str>,
 
     /// What the nemesis does.
@@ -56,7 +54,7 @@ pub struct Definition {
     /// Whether it affects whole nodes rather than instances, as all roles of a node share its network.
     pub(crate) is_per_node: bool,
     /// The text of the proof after its injection.
-    pub(crate) injected: fn(&FaultSpec, &Effects) -> String,
+    pub(crate) injected: fn(&Fault, &Effects) -> String,
     /// The text of the proof after its healing, for one node.
     pub(crate) healed: fn(&Effect) -> String,
 
@@ -72,7 +70,7 @@ pub struct Definition {
     /// One line for `elenchus list`.
     pub(crate) description: &'static str,
     /// A fault's mode in words, if it has one.
-    pub(crate) describe: fn(&FaultSpec) -> Option<String>,
+    pub(crate) describe: fn(&Fault) -> Option<String>,
     /// Its colours in the report.
     pub(crate) colours: Option<Colours>,
 }
@@ -97,7 +95,7 @@ pub(crate) enum Injection {
     /// It runs the campaign's commands.
     Commands,
     /// It stops each node in this way; `None` if the fault has the wrong mode.
-    Stop(fn(&FaultSpec) -> Option<NodeFault>),
+    Stop(fn(&Fault) -> Option<NodeFault>),
     /// It changes each node's clock.
     Clock,
     /// It sets a condition of each node.
@@ -178,21 +176,21 @@ impl Definition {
         colours: None,
     };
 
-    /// The definition of this fault's kind. A later version may have recorded a kind that has none.
-    pub fn of(fault: &FaultSpec) -> &'static Definition {
-        match fault.action {
-            FaultAction::Command { .. } => &command::KIND,
-            _ => KINDS.iter().find(|kind| kind.name == fault.name()).unwrap_or(&Definition::USUAL),
-        }
+    /// The definition of this fault's kind.
+    pub fn of(fault: &Fault) -> &'static Definition {
+        FaultKind::of(fault).definition()
     }
 
     /// The steps of this fault, if it has several.
-    pub(crate) fn procedure_of(fault: &FaultSpec) -> Option<&'static Procedure> {
-        Definition::of(fault).procedure.as_ref().filter(|_| fault.standard().is_none())
+    pub(crate) fn procedure_of(fault: &Fault) -> Option<&'static Procedure> {
+        match fault.action {
+            FaultAction::Membership { mode: None, .. } => None,
+            _ => Definition::of(fault).procedure.as_ref(),
+        }
     }
 
     /// Whether this fault goes from node to node, and so needs more time than others.
-    pub fn has_steps(fault: &FaultSpec) -> bool {
+    pub fn has_steps(fault: &Fault) -> bool {
         Definition::procedure_of(fault).is_some()
     }
 
@@ -202,7 +200,6 @@ impl Definition {
     }
 
     /// Whether its injection shows its effect. That of the others is counted when they are healed.
-    #[doc(hidden)]
     pub fn hits_at_once(&self) -> bool {
         matches!(self.injection, Injection::Stop(_) | Injection::Commands)
     }
@@ -216,34 +213,22 @@ pub(crate) fn check_percent(percent: u8) -> Result<(), String> {
     }
 }
 
-/// The mode of a later fault, which a schedule may leave out.
-pub(crate) fn optional_mode<T: serde::de::DeserializeOwned + Default>(
-    fault: &FaultSpec,
-) -> Result<T, String> {
-    match &fault.action {
-        FaultAction::Other { mode, .. } if !mode.is_null() => {
-            T::deserialize(mode).map_err(|why| format!("mode: {why}"))
-        }
-        _ => Ok(T::default()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::DrawOptions;
-    use crate::testing::{Trial, block_on, schedule_options};
+
+    use crate::testing::{Trial, block_on, draw_options};
     use crate::{FaultKind, NemesisOptions, TimedFault};
     use elenchus_core::fault::FaultId;
 
     /// Some drawn faults of a kind.
-    fn drawn(kind: &FaultKind) -> Vec<FaultSpec> {
+    fn drawn(kind: &FaultKind) -> Vec<Fault> {
         let plan = |seed| {
-            let mut options = DrawOptions::from(&schedule_options(seed));
+            let mut options = draw_options(seed);
             options.faults = vec![kind.clone()];
             options.draw(&NemesisOptions::default(), true)
         };
-        let faults: Vec<FaultSpec> = (0..10).flat_map(plan).map(|TimedFault { fault, .. }| fault).collect();
+        let faults: Vec<Fault> = (0..10).flat_map(plan).map(|TimedFault { fault, .. }| fault).collect();
         assert!(!faults.is_empty(), "{kind}");
         faults
     }
@@ -268,7 +253,7 @@ mod tests {
                 assert_eq!((kind.definition().check)(&fault), Ok(()), "{fault:?}");
                 assert!(!crate::describe(&fault).is_empty(), "{fault:?}");
                 let text = serde_json::to_string(&fault).expect("plain data");
-                assert_eq!(serde_json::from_str::<FaultSpec>(&text).expect("the same"), fault);
+                assert_eq!(serde_json::from_str::<Fault>(&text).expect("the same"), fault);
             }
         }
     }
@@ -278,7 +263,7 @@ mod tests {
         for fault in FaultKind::builtin().flat_map(|kind| drawn(&kind)) {
             let trial = Trial::new();
             trial.cluster.set_leaders(&["n1"]);
-            let injected = block_on(trial.nemesis.inject_spec(&trial.cluster, FaultId(0), &fault));
+            let injected = block_on(trial.nemesis.inject(&trial.cluster, FaultId(0), &fault));
             for proof in [injected.expect("it is possible"), trial.heal(0)] {
                 assert!(!proof.text.is_empty() && !proof.text.ends_with(": "), "{fault:?}");
             }

@@ -4,7 +4,7 @@
 
 use crate::mix::Aim;
 use crate::target::Reach;
-use crate::{FaultKind, FaultName, partition};
+use crate::{FaultKind, partition};
 use elenchus_core::fault::Shape;
 use elenchus_core::random::Rng;
 
@@ -24,7 +24,7 @@ impl Legacy {
         deposing.truncate(if self.rounds == 0 { 2 } else { 1 });
         self.rounds += 1;
         let aim = |kind: &FaultKind| {
-            let aim = if *kind == FaultName::Partition {
+            let aim = if *kind == FaultKind::Partition {
                 Aim::Shape(Shape::Primaries)
             } else {
                 Aim::Target(Reach::Primaries)
@@ -37,10 +37,10 @@ impl Legacy {
     /// The shape or target of a fault that is injected now. `room`: how many more nodes a majority can do
     /// without.
     pub fn aim(&self, rng: &mut Rng, kind: &FaultKind, nodes: usize, room: usize, primaries: bool) -> Aim {
-        if *kind == FaultName::Partition {
+        if *kind == FaultKind::Partition {
             return Aim::Shape(shape(rng, nodes, room, primaries, self.rounds == 1));
         }
-        let has_one_target = *kind == FaultName::Membership || *kind == FaultName::Damage;
+        let has_one_target = *kind == FaultKind::Membership || *kind == FaultKind::Damage;
         Aim::Target(if has_one_target { Reach::One } else { reach(rng, primaries) })
     }
 }

@@ -2,28 +2,31 @@
 
 use crate::Colours;
 use crate::draw::Drawer;
-use crate::kind::optional_mode;
+use elenchus_core::fault::{FaultAction, MembershipMode};
+
 use crate::kind::{Definition, Injection, Place};
 use crate::node_state::{Effects, NodeFault, RunState};
 use crate::operator::{Operator, Procedure};
 use crate::target::{self, Reach, names};
-use elenchus_core::fault::Fault;
-use elenchus_core::fault::Target;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, Target};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
-use serde::Deserialize;
 
 pub(crate) const KIND: Definition = Definition {
     name: "membership",
     description: "remove members and add them back empty: one, a dead one, or several in turn",
     promise: Some("members can be replaced"),
-    describe: |fault| fault.mode(),
+    describe: |fault| {
+        Some(String::from(match fault.mode()? {
+            MembershipMode::Rejoin => "rejoin",
+            MembershipMode::Replace => "replace",
+            MembershipMode::Resize => "resize",
+        }))
+    },
     colours: Some(Colours { light: 0xaad5f2, dark: 0x2760b6 }),
     keys: &["targets", "modes", "max-duration"],
     modes: &["rejoin", "replace", "resize"],
-    check: |fault| optional_mode::<Mode>(fault).map(drop),
     // Of two members neither can be removed.
     nodes_min: 3,
     // If two members are removed, the cluster may lose its majority.
@@ -64,40 +67,33 @@ pub(crate) const KIND: Definition = Definition {
 
 /// Draws which members are removed.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
-    Fault::Membership { nodes: target::draw(rng, nodes, reach) }
-}
-
-#[derive(Clone, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Mode {
-    #[default]
-    Rejoin,
-    /// The node is dead when it is removed.
-    Replace,
-    /// Several are removed, one at a time.
-    Resize,
+    FaultAction::Membership { nodes: target::draw(rng, nodes, reach), mode: None }.into()
 }
 
 /// A campaign must list the modes, because its scripts may need a running node, or all the others.
-fn draw_with_mode(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+fn draw_with_mode(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> Fault {
     const MEMBERS_MIN: usize = 2;
     if drawer.settings.modes.is_empty() {
-        return draw(&mut drawer.rng, nodes, reach).into();
+        return draw(&mut drawer.rng, nodes, reach);
     }
-    let mode = drawer.mode();
+    let mode = match drawer.mode() {
+        "replace" => MembershipMode::Replace,
+        "resize" => MembershipMode::Resize,
+        _ => MembershipMode::Rejoin,
+    };
     let spare = (nodes.len() - MEMBERS_MIN) as u64;
-    let count = if mode == "resize" { drawer.rng.between(spare.min(2), spare) } else { 1 };
+    let count = if mode == MembershipMode::Resize { drawer.rng.between(spare.min(2), spare) } else { 1 };
     let mut removed = nodes.to_vec();
     drawer.rng.shuffle(&mut removed);
     removed.truncate(count as usize);
-    FaultSpec::other(KIND.name, Target::Nodes(removed), mode)
+    FaultAction::Membership { nodes: Target::Nodes(removed), mode: Some(mode) }.into()
 }
 
 async fn shrink(operator: &Operator<'_>) -> Result<(), Cause> {
     if operator.targets.len() >= operator.cluster.nodes().len() {
         return Err("at least one member must remain".into());
     }
-    let is_dead = operator.fault.mode() == Some(Mode::Replace);
+    let is_dead = operator.fault.mode() == Some(MembershipMode::Replace);
     for node in operator.targets {
         let (hit, _) = operator
             .take_down(node, if is_dead { NodeFault::Replacement } else { NodeFault::Removal })
@@ -144,7 +140,11 @@ mod tests {
         let trial = Trial::new();
         trial.inject(0, &pause(&["n4"]));
         trial.cluster.fail("leave n4");
-        assert!(trial.try_inject(1, &Fault::Membership { nodes: nodes(&["n4"]) }).is_err());
+        assert!(
+            trial
+                .try_inject(1, &FaultAction::Membership { nodes: nodes(&["n4"]), mode: None }.into())
+                .is_err()
+        );
         trial.cluster.recover();
         trial.cluster.calls();
         trial.heal(1);
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_removed_member_is_not_started_until_it_is_added_again() {
         let trial = Trial::new();
-        let out = trial.inject(0, &Fault::Membership { nodes: nodes(&["n5"]) });
+        let out = trial.inject(0, &FaultAction::Membership { nodes: nodes(&["n5"]), mode: None }.into());
         assert_eq!((out.hit, out.text.as_str()), (true, "n5: removed from the cluster"));
         trial.inject(1, &kill(&["n5"]));
         trial.heal(1);
@@ -174,7 +174,7 @@ mod tests {
     fn an_abandoned_removal_is_undone_by_adding_the_node() {
         let trial = Trial::new();
         trial.cluster.hang("leave n5");
-        trial.abandon(0, &Fault::Membership { nodes: nodes(&["n5"]) });
+        trial.abandon(0, &FaultAction::Membership { nodes: nodes(&["n5"]), mode: None }.into());
         trial.cluster.recover();
         assert_eq!(trial.heal(0).text, "n5: is a member", "it may never have left");
         assert!(trial.cluster.calls().contains(&"join n5".to_owned()));

@@ -8,7 +8,7 @@
 use crate::options::NemesisOptions;
 use crate::plan::DrawOptions;
 use crate::target::Reach;
-use crate::{FaultKind, FaultName, partition};
+use crate::{FaultKind, partition};
 use elenchus_core::fault::Shape;
 use elenchus_core::random::Rng;
 use std::collections::BTreeMap;
@@ -24,10 +24,10 @@ pub enum Aim {
 }
 
 /// One of so many consecutive faults affects the leaders.
-pub const LEADERS_ONE_IN: u64 = 3;
+pub(crate) const LEADERS_ONE_IN: u64 = 3;
 
 /// The weight of each other shape and target among those of its kind.
-pub const WEIGHTS: [(Aim, usize); 9] = [
+pub(crate) const WEIGHTS: [(Aim, usize); 9] = [
     (Aim::Shape(Shape::Halves), 1),
     (Aim::Shape(Shape::One), 1),
     (Aim::Shape(Shape::MajoritiesRing), 1),
@@ -125,7 +125,7 @@ impl Mix {
     pub fn new(kinds: &[FaultKind], allowed: &NemesisOptions, options: &DrawOptions) -> Mix {
         let seed = options.seed.stream("nemesis").stream("mix");
         let bag = |kind: &FaultKind| {
-            let aims = allowed.aims_of(kind, options.nodes_of(&allowed.of(kind).roles));
+            let aims = allowed.aims(kind, options.nodes_of(&allowed.of(kind).roles));
             let at_leaders = aims.iter().copied().find(|aim| aim.is_at_leaders() && options.primaries);
             let others = aims.iter().flat_map(|&aim| std::iter::repeat_n(aim, weight(aim))).collect();
             let rng = seed.stream(kind.as_str()).rng();
@@ -143,7 +143,7 @@ impl Mix {
     /// the bridge separates only followers, which exchange no messages, and a short trial has only one
     /// partition.
     pub fn postpone_bridges(&mut self) {
-        if let Some(bag) = self.bags.get_mut(&FaultName::Partition.into()) {
+        if let Some(bag) = self.bags.get_mut(&FaultKind::Partition) {
             bag.refill();
             if let [.., second, first] = &mut bag.left[..]
                 && *first == Aim::Shape(Shape::Bridge)
@@ -225,14 +225,14 @@ mod tests {
     #[test]
     fn the_leaders_have_a_third_and_the_others_their_weight() {
         let percent = |kind| -> Vec<(String, u64)> {
-            let shares = shares(&KindOptions::all(kind, 5).aims());
+            let shares = shares(&KindOptions::all(&kind, 5).aims());
             shares.iter().map(|(aim, share)| (aim.to_string(), (share * 100.0).round() as u64)).collect()
         };
         let of = |words: &[(&str, u64)]| -> Vec<(String, u64)> {
             words.iter().map(|(word, share)| ((*word).to_owned(), *share)).collect()
         };
         assert_eq!(
-            percent(FaultName::Partition),
+            percent(FaultKind::Partition),
             of(&[
                 ("halves", 13),
                 ("one", 13),
@@ -243,19 +243,19 @@ mod tests {
             ])
         );
         assert_eq!(
-            percent(FaultName::Kill),
+            percent(FaultKind::Kill),
             of(&[("one", 22), ("minority", 22), ("majority", 11), ("all", 11), ("primaries", 33)])
         );
-        assert_eq!(percent(FaultName::Damage), of(&[("one", 100)]));
+        assert_eq!(percent(FaultKind::Damage), of(&[("one", 100)]));
     }
 
     fn kinds() -> [FaultKind; 2] {
-        [FaultName::Partition, FaultName::Kill].map(FaultKind::from)
+        [FaultKind::Partition, FaultKind::Kill]
     }
 
     fn mix(kinds: &[FaultKind], allowed: &NemesisOptions, primaries: bool) -> Mix {
-        let options = crate::ScheduleOptions { primaries, ..crate::testing::schedule_options(3) };
-        Mix::new(kinds, allowed, &(&options).into())
+        let options = DrawOptions { primaries, ..crate::testing::draw_options(3) };
+        Mix::new(kinds, allowed, &options)
     }
 
     #[test]
@@ -273,8 +273,8 @@ mod tests {
     #[test]
     fn only_allowed_shapes_and_targets_are_chosen() {
         let options = NemesisOptions::default()
-            .with(FaultName::Kill, KindOptions::Targets(vec![Reach::Primaries]))
-            .with(FaultName::Partition, KindOptions::Shapes(vec![Shape::Bridge]));
+            .with(FaultKind::Kill, KindOptions::Targets(vec![Reach::Primaries]))
+            .with(FaultKind::Partition, KindOptions::Shapes(vec![Shape::Bridge]));
         let [partition, kill] = &kinds();
         let mut known = mix(&kinds(), &options, true);
         for _ in 0..20 {

@@ -11,7 +11,6 @@ use crate::partition::{self, LinkCut};
 use crate::{clock, command, target, wording};
 use elenchus_core::cluster::{Cluster, FaultPhase};
 use elenchus_core::fault::{Fault, FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use futures_util::future::join_all;
@@ -23,13 +22,10 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub struct Nemesis {
     nodes: NodeStates,
-    in_force: RefCell<BTreeMap<FaultId, (FaultSpec, Affected)>>,
+    in_force: RefCell<BTreeMap<FaultId, (Fault, Affected)>>,
     /// The phases of command faults during which their instances are down.
     restarts: Vec<(String, FaultPhase)>,
 }
-
-// The released type has this auto trait. It owns its state, but `BTreeMap` asks its values for `RefUnwindSafe`.
-impl std::panic::UnwindSafe for Nemesis {}
 
 /// What a fault affects, recorded from before its injection until it is undone.
 #[derive(Clone, Debug)]
@@ -61,16 +57,6 @@ impl Nemesis {
     /// Injects a fault and returns the proof of its effect. After an error it may be in force in part, and
     /// must be healed as well.
     pub async fn inject(&self, cluster: &dyn Cluster, id: FaultId, fault: &Fault) -> Result<Proof, Cause> {
-        self.inject_spec(cluster, id, &fault.clone().into()).await
-    }
-
-    /// As [`Nemesis::inject`], for any fault.
-    pub async fn inject_spec(
-        &self,
-        cluster: &dyn Cluster,
-        id: FaultId,
-        fault: &FaultSpec,
-    ) -> Result<Proof, Cause> {
         if self.in_force.borrow().contains_key(&id) {
             return Err(format!("fault {} is already active", id.0).into());
         }
@@ -193,9 +179,9 @@ impl Nemesis {
 }
 
 /// The links or nodes that a fault affects: leaders are looked up now.
-async fn resolve(cluster: &dyn Cluster, fault: &FaultSpec) -> Result<Affected, Cause> {
+async fn resolve(cluster: &dyn Cluster, fault: &Fault) -> Result<Affected, Cause> {
     if let Some(((_, cut), mode)) = fault.partition().zip(fault.mode()) {
-        return Ok(Affected::Links(partition::resolve_for(cluster, cut, mode, &fault.roles).await?));
+        return Ok(Affected::Links(partition::resolve(cluster, cut, mode, &fault.roles).await?));
     }
     let unknown = || Cause::from(format!("the nemesis does not support the fault `{}`", fault.name()));
     let instances = target::instances(cluster, fault.nodes().ok_or_else(unknown)?, &fault.roles).await?;
@@ -237,14 +223,14 @@ mod tests {
     use super::*;
     use crate::testing::{DOWN, Trial, UP, clock_jump, cut_links, kill, nodes, packet_fault, pause};
     use crate::{kill, pause};
-    use elenchus_core::fault::{DiskFault, Limit, Loss, PacketFault, Shape, Target};
+    use elenchus_core::fault::{DiskFault, FaultAction, Limit, Loss, PacketFault, Shape, Target};
     use std::task::{Context, Waker};
 
     #[test]
     fn leaders_are_looked_up_when_the_fault_is_injected() {
         let trial = Trial::new();
         trial.cluster.set_leaders(&["n4"]);
-        let proof = trial.inject(0, &Fault::Kill { nodes: Target::Primaries });
+        let proof = trial.inject(0, &FaultAction::Kill { nodes: Target::Primaries }.into());
         assert_eq!((target::names(&proof.nodes).as_str(), proof.hit), ("n4", true));
         trial.cluster.set_leaders(&["n2"]);
         assert_eq!(
@@ -253,7 +239,7 @@ mod tests {
             "the injected nodes are healed, not the present leader"
         );
         trial.cluster.set_leaders(&[]);
-        let no_leader = trial.try_inject(1, &Fault::Pause { nodes: Target::Primaries });
+        let no_leader = trial.try_inject(1, &FaultAction::Pause { nodes: Target::Primaries }.into());
         assert_eq!(no_leader, Err("no node reports that it is the leader".into()));
         trial.heal(1);
         assert!(trial.cluster.is_healthy());
@@ -278,11 +264,11 @@ mod tests {
         let cases = [
             (packet_fault(&["n2"], PacketFault::Loss { percent: 20 }), "n2: 1,204 packets were affected"),
             (
-                Fault::Disk { nodes: nodes(&["n2"]), ailment: DiskFault::SlowSync { ms: 9 } },
+                FaultAction::Disk { nodes: nodes(&["n2"]), ailment: DiskFault::SlowSync { ms: 9 } }.into(),
                 "n2: 1,204 calls were affected",
             ),
             (
-                Fault::Resources { nodes: nodes(&["n2"]), limit: Limit::Cpu { percent: 5 } },
+                FaultAction::Resources { nodes: nodes(&["n2"]), limit: Limit::Cpu { percent: 5 } }.into(),
                 "n2: the limit was reached 1,204 times",
             ),
         ];
@@ -307,7 +293,7 @@ mod tests {
         *trial.cluster.processes.borrow_mut() = Some(counts.into());
         assert_eq!(trial.inject(0, &kill(&["n1", "n2"])).text, "n1, n2: process gone: postgres (6), sh");
         assert_eq!(trial.inject(1, &pause(&["n3"])).text, "n3: paused: postgres (6), sh");
-        let power = Fault::Power { nodes: nodes(&["n4"]), loss: Loss::Unsynced };
+        let power = Fault::from(FaultAction::Power { nodes: nodes(&["n4"]), loss: Loss::Unsynced });
         let proof = trial.inject(2, &power);
         assert!(proof.hit && proof.text.ends_with("; killed: postgres (6), sh"), "{}", proof.text);
         trial.heal_all();

@@ -20,8 +20,7 @@ use crate::clock::Reading;
 use crate::{kill, power};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, ProcessCounts};
-use elenchus_core::fault::{ClockFault, FaultId, FileDamage, Loss};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{ClockFault, Fault, FaultId, FileDamage, Loss};
 use elenchus_core::marker::Marker;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -50,7 +49,7 @@ pub enum NodeFault {
     /// Its clock is wrong.
     Clock(ClockFault),
     /// It runs under a condition that this fault sets.
-    Condition(&'static Condition, FaultSpec),
+    Condition(&'static Condition, Fault),
 }
 
 impl NodeFault {
@@ -76,7 +75,7 @@ pub struct Condition {
 
 /// See [`Condition::set`]. The answer counts what the setting that ends with this call has affected.
 type SetCondition =
-    for<'a> fn(&'a dyn Cluster, &'a NodeId, Option<&FaultSpec>) -> LocalFuture<'a, Result<HeldBack, Cause>>;
+    for<'a> fn(&'a dyn Cluster, &'a NodeId, Option<&Fault>) -> LocalFuture<'a, Result<HeldBack, Cause>>;
 
 /// Whether a node runs, as far as the nemesis controls it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,7 @@ use crate::Place;
 use crate::node_state::{Effect, NodeFault, NodeStates};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use futures_util::future::join_all;
@@ -27,7 +26,7 @@ pub(crate) struct Operator<'a> {
     states: &'a NodeStates,
     pub cluster: &'a dyn Cluster,
     id: FaultId,
-    pub fault: &'a FaultSpec,
+    pub fault: &'a Fault,
     pub targets: &'a [NodeId],
     proof: RefCell<Proof>,
 }
@@ -37,7 +36,7 @@ impl<'a> Operator<'a> {
         states: &'a NodeStates,
         cluster: &'a dyn Cluster,
         id: FaultId,
-        fault: &'a FaultSpec,
+        fault: &'a Fault,
         targets: &'a [NodeId],
     ) -> Operator<'a> {
         let proof = Proof { nodes: Vec::new(), links: Vec::new(), hit: false, text: String::new() };

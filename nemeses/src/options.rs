@@ -1,7 +1,6 @@
 //! What the drawn faults of a trial may be: their shapes, targets, roles and bounds.
 
 use crate::mix::Aim;
-use crate::registry::FaultName;
 use crate::target::Reach;
 use crate::{FaultKind, partition};
 use elenchus_core::fault::Shape;
@@ -69,7 +68,7 @@ impl FaultSettings {
     }
 
     /// [`FaultSettings::max_duration`] in milliseconds; `u64::MAX` without one.
-    pub fn max_duration_ms(&self) -> u64 {
+    pub(crate) fn max_duration_ms(&self) -> u64 {
         self.max_duration.map_or(u64::MAX, millis)
     }
 
@@ -98,13 +97,8 @@ pub enum KindOptions {
 
 impl KindOptions {
     /// All shapes or targets that a fault of this kind can have with so many nodes.
-    pub fn all(kind: FaultName, nodes: usize) -> KindOptions {
-        KindOptions::all_of(&kind.into(), nodes)
-    }
-
-    /// As [`KindOptions::all`], for any kind.
-    pub fn all_of(kind: &FaultKind, nodes: usize) -> KindOptions {
-        match *kind == FaultName::Partition {
+    pub fn all(kind: &FaultKind, nodes: usize) -> KindOptions {
+        match *kind == FaultKind::Partition {
             true => KindOptions::Shapes(partition::shapes(nodes).to_vec()),
             false => KindOptions::Targets(kind.targets().to_vec()),
         }
@@ -140,8 +134,8 @@ impl KindOptions {
 impl NemesisOptions {
     /// The same, with these options of a kind.
     #[must_use]
-    pub fn with(mut self, kind: FaultName, options: KindOptions) -> NemesisOptions {
-        self.0.entry(kind.into()).or_default().list(options);
+    pub fn with(mut self, kind: FaultKind, options: KindOptions) -> NemesisOptions {
+        self.0.entry(kind).or_default().list(options);
         self
     }
 
@@ -156,12 +150,8 @@ impl NemesisOptions {
     }
 
     /// The shapes or targets that a fault of this kind may have with so many nodes.
-    pub fn aims(&self, kind: FaultName, nodes: usize) -> Vec<Aim> {
-        self.aims_of(&kind.into(), nodes)
-    }
-
-    pub(crate) fn aims_of(&self, kind: &FaultKind, nodes: usize) -> Vec<Aim> {
-        let mut aims = KindOptions::all_of(kind, nodes).aims();
+    pub fn aims(&self, kind: &FaultKind, nodes: usize) -> Vec<Aim> {
+        let mut aims = KindOptions::all(kind, nodes).aims();
         if let Some(options) = self.of(kind).listed() {
             let allowed = options.aims();
             aims.retain(|aim| allowed.contains(aim));
@@ -177,8 +167,8 @@ mod tests {
     #[test]
     fn options_are_written_as_in_a_campaign_file() {
         let options = NemesisOptions::default()
-            .with(FaultName::Partition, KindOptions::Shapes(vec![Shape::MajoritiesRing, Shape::OneWay]))
-            .with(FaultName::Kill, KindOptions::Targets(vec![Reach::Primaries]));
+            .with(FaultKind::Partition, KindOptions::Shapes(vec![Shape::MajoritiesRing, Shape::OneWay]))
+            .with(FaultKind::Kill, KindOptions::Targets(vec![Reach::Primaries]));
         let text = serde_json::to_string(&options).expect("plain data");
         assert_eq!(
             text,
@@ -190,9 +180,9 @@ mod tests {
     #[test]
     fn a_kind_without_options_has_all_shapes_or_targets() {
         let options =
-            NemesisOptions::default().with(FaultName::Kill, KindOptions::Targets(vec![Reach::Minority]));
-        assert_eq!(options.aims(FaultName::Kill, 5), [Aim::Target(Reach::Minority)]);
-        assert_eq!(options.aims(FaultName::Pause, 5).len(), 5);
-        assert_eq!([1, 2, 5].map(|nodes| options.aims(FaultName::Partition, nodes).len()), [0, 4, 6]);
+            NemesisOptions::default().with(FaultKind::Kill, KindOptions::Targets(vec![Reach::Minority]));
+        assert_eq!(options.aims(&FaultKind::Kill, 5), [Aim::Target(Reach::Minority)]);
+        assert_eq!(options.aims(&FaultKind::Pause, 5).len(), 5);
+        assert_eq!([1, 2, 5].map(|nodes| options.aims(&FaultKind::Partition, nodes).len()), [0, 4, 6]);
     }
 }

@@ -7,8 +7,7 @@ use crate::node_state::Condition;
 use crate::options::FaultSettings;
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
-use elenchus_core::fault::{Fault, PacketFault};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultAction, PacketFault};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -19,13 +18,13 @@ pub(crate) const KIND: Definition = Definition {
     describe: |fault| fault.mode().map(describe),
     keys: &["targets", "roles", "max-delay", "max-duration"],
     check: |fault| fault.mode().map_or(Ok(()), check),
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     bound: |drawer, fault, _| {
         fault.mode_mut().into_iter().for_each(|mode| bound(&mut drawer.rng, mode, drawer.settings));
     },
     disables_nodes: |_| false,
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.disturb(node, fault.and_then(FaultSpec::mode)),
+        set: |cluster, node, fault| cluster.disturb(node, fault.and_then(Fault::mode)),
         may_end_node: false,
     }),
     is_per_node: true,
@@ -75,7 +74,7 @@ pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
         4 => PacketFault::Corrupt { percent: percent(rng, 5, 30) },
         _ => rate(rng),
     };
-    Fault::Packets { nodes: target::draw(rng, nodes, reach), trouble }
+    FaultAction::Packets { nodes: target::draw(rng, nodes, reach), trouble }.into()
 }
 
 /// Draws a fault that is possible on byte streams, which lose, duplicate and reorder nothing.

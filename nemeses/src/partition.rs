@@ -8,8 +8,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::target::{instances, minority, names, nodes_of};
 use crate::wording::{self, thousands};
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{Cut, CutMode, Fault, FaultId, Link, Proof, Shape, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Cut, CutMode, Fault, FaultAction, FaultId, Link, Proof, Shape, Target};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
@@ -47,7 +46,7 @@ pub(crate) const KIND: Definition = Definition {
 pub(crate) const DURATION_MS_MIN: u64 = 3_000;
 
 /// The shapes that this many nodes can be cut into.
-pub fn shapes(nodes: usize) -> &'static [Shape] {
+pub(crate) fn shapes(nodes: usize) -> &'static [Shape] {
     use Shape::{Bridge, Halves, MajoritiesRing, One, OneWay, Primaries};
     match nodes {
         0 | 1 => &[],
@@ -57,16 +56,16 @@ pub fn shapes(nodes: usize) -> &'static [Shape] {
 }
 
 /// How many nodes a partition of this shape separates from the majority.
-pub fn load(shape: Shape, nodes: usize) -> usize {
+pub(crate) fn load(shape: Shape, nodes: usize) -> usize {
     if shape == Shape::One { 1 } else { smaller_half(nodes) }
 }
 
 /// Draws a partition of this shape.
 ///
 /// # Panics
-/// When these nodes cannot be partitioned in this shape; see [`shapes`].
+/// When these nodes cannot be partitioned in this shape; see `shapes`.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], shape: Shape) -> Fault {
-    Fault::Partition { shape, cut: cut(rng, nodes, shape), manner: CutMode::Drop }
+    FaultAction::Partition { shape, cut: cut(rng, nodes, shape), manner: CutMode::Drop }.into()
 }
 
 /// Draws the links of a partition; see [`draw`].
@@ -95,11 +94,11 @@ pub(crate) fn cut(rng: &mut Rng, nodes: &[NodeId], shape: Shape) -> Cut {
 }
 
 /// The same partition, which resets connections instead of dropping packets.
-pub fn with_resets(fault: Fault) -> Fault {
-    match fault {
-        Fault::Partition { shape, cut, .. } => Fault::Partition { shape, cut, manner: CutMode::Reset },
-        other => other,
+pub(crate) fn with_resets(mut fault: Fault) -> Fault {
+    if let Some(manner) = fault.mode_mut() {
+        *manner = CutMode::Reset;
     }
+    fault
 }
 
 /// The size of the smaller of two halves, which is a minority also when the number of nodes is even:
@@ -145,7 +144,7 @@ fn one_way(rng: &mut Rng, order: &[NodeId]) -> Vec<Link> {
 
 /// A partition that is resolved to links, from its injection until it heals.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LinkCut {
+pub(crate) struct LinkCut {
     /// The affected nodes.
     pub nodes: Vec<NodeId>,
     /// The links that are cut.
@@ -154,13 +153,8 @@ pub struct LinkCut {
     pub manner: CutMode,
 }
 
-/// Resolves a cut to links: leaders are looked up now.
-pub async fn resolve(cluster: &dyn Cluster, cut: &Cut, manner: CutMode) -> Result<LinkCut, Cause> {
-    resolve_for(cluster, cut, manner, &[]).await
-}
-
-/// As [`resolve`], where the leaders are those of these roles.
-pub(crate) async fn resolve_for(
+/// Resolves a cut to links: the leaders of these roles are looked up now.
+pub(crate) async fn resolve(
     cluster: &dyn Cluster,
     cut: &Cut,
     manner: CutMode,
@@ -189,7 +183,7 @@ pub(crate) async fn resolve_for(
 }
 
 /// Cuts the links.
-pub async fn inject(cluster: &dyn Cluster, id: FaultId, link_cut: &LinkCut) -> Result<Proof, Cause> {
+pub(crate) async fn inject(cluster: &dyn Cluster, id: FaultId, link_cut: &LinkCut) -> Result<Proof, Cause> {
     match link_cut.manner {
         CutMode::Drop => cluster.cut(id, &link_cut.links).await?,
         CutMode::Reset => cluster.reset(id, &link_cut.links).await?,
@@ -202,7 +196,7 @@ pub async fn inject(cluster: &dyn Cluster, id: FaultId, link_cut: &LinkCut) -> R
 }
 
 /// Restores the links, unless another fault cuts them too.
-pub async fn heal(cluster: &dyn Cluster, id: FaultId, link_cut: &LinkCut) -> Result<Proof, Cause> {
+pub(crate) async fn heal(cluster: &dyn Cluster, id: FaultId, link_cut: &LinkCut) -> Result<Proof, Cause> {
     let count = cluster.mend(id).await?.count;
     let blocked = match count {
         0 => "no traffic was blocked".to_owned(),
@@ -224,7 +218,7 @@ fn extent(link_cut: &LinkCut) -> String {
     format!("{} links {mode} at {}", link_cut.links.len(), names(&link_cut.nodes))
 }
 
-fn describe(fault: &FaultSpec) -> Option<String> {
+fn describe(fault: &Fault) -> Option<String> {
     let how = if fault.mode() == Some(CutMode::Reset) { ", with connections reset" } else { "" };
     Some(match fault.partition()? {
         (shape, Cut::Links(links)) => format!("{}: {}{how}", shape_name(shape), wording::links(links)),
@@ -255,8 +249,8 @@ mod tests {
 
     fn links(nodes: usize, shape: Shape, seed: u64) -> Option<Vec<Link>> {
         let drawn = draw(&mut Seed(seed).rng(), &NodeId::numbered(nodes), shape);
-        match drawn {
-            Fault::Partition { cut: Cut::Links(links), .. } => Some(links),
+        match drawn.action {
+            FaultAction::Partition { cut: Cut::Links(links), .. } => Some(links),
             _ => None,
         }
     }
@@ -353,17 +347,22 @@ mod tests {
         let cluster = FakeCluster::new(5);
         let companions = NodeId::numbered(5);
         cluster.set_leaders(&["n4"]);
-        let link_cut =
-            block_on(resolve(&cluster, &Cut::Primaries { companions }, CutMode::Drop)).expect("a leader");
+        let link_cut = block_on(resolve(&cluster, &Cut::Primaries { companions }, CutMode::Drop, &[]))
+            .expect("a leader");
         assert_eq!(names(&link_cut.nodes), "n4, n1");
         assert_eq!(link_cut.links.len(), 12);
         cluster.set_leaders(&["n2", "n3", "n5"]);
-        let link_cut = block_on(resolve(&cluster, &Cut::Primaries { companions: vec![] }, CutMode::Drop))
-            .expect("leaders");
+        let link_cut =
+            block_on(resolve(&cluster, &Cut::Primaries { companions: vec![] }, CutMode::Drop, &[]))
+                .expect("leaders");
         assert_eq!(names(&link_cut.nodes), "n2, n3");
         cluster.set_leaders(&[]);
-        let no_leader =
-            block_on(resolve(&cluster, &Cut::Primaries { companions: NodeId::numbered(1) }, CutMode::Drop));
+        let no_leader = block_on(resolve(
+            &cluster,
+            &Cut::Primaries { companions: NodeId::numbered(1) },
+            CutMode::Drop,
+            &[],
+        ));
         assert_eq!(no_leader, Err("no node reports that it is the leader".into()));
     }
 

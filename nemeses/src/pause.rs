@@ -4,7 +4,7 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::{Effect, NodeFault, RunState};
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
-use elenchus_core::fault::Fault;
+use elenchus_core::fault::{Fault, FaultAction};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -13,7 +13,7 @@ pub(crate) const KIND: Definition = Definition {
     description: "pause and resume processes: one node, a minority, a majority, all, the leaders",
     colours: Some(Colours { light: 0x78a4fb, dark: 0x9391f7 }),
     selection: Selection::Default,
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     // A leader that is paused for so long loses leadership.
     duration_ms_min: 2_500,
     deposes_leaders: true,
@@ -40,7 +40,7 @@ pub(crate) const KIND: Definition = Definition {
 
 /// Draws a pause with this reach.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
-    Fault::Pause { nodes: target::draw(rng, nodes, reach) }
+    FaultAction::Pause { nodes: target::draw(rng, nodes, reach) }.into()
 }
 
 fn injected(effect: &Effect) -> String {

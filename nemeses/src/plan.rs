@@ -20,19 +20,17 @@ use crate::legacy::Legacy;
 use crate::mix::{Aim, Mix};
 use crate::options::NemesisOptions;
 use crate::target::{Reach, minority};
-use crate::{FaultKind, FaultName, TimedFault, partition};
+use crate::{FaultKind, TimedFault, partition};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use crate::timed::ScheduledFault;
-
-/// The input from which the standard faults of a cluster without roles are drawn.
+/// The input from which faults are drawn.
 #[derive(Clone, Debug)]
-pub struct ScheduleOptions {
+pub struct DrawOptions {
     /// Which kinds of faults; may be empty.
-    pub faults: Vec<FaultName>,
+    pub faults: Vec<FaultKind>,
     /// The mean time from one fault to the next, and about how long each lasts. It is shortened if the trial
     /// is too short for every kind.
     pub interval: Duration,
@@ -40,40 +38,22 @@ pub struct ScheduleOptions {
     pub until: Duration,
     /// The nodes.
     pub nodes: Vec<NodeId>,
-    /// Whether the system reports its leaders.
-    pub primaries: bool,
-    /// Whether links can be cut by resetting their connections.
-    pub resets: bool,
-    /// Whether nodes exchange byte streams (as through a proxy), which can only be delayed or slowed down.
-    pub streams: bool,
-    /// Whether members may be removed and added during partitions. A cluster without a majority then waits
-    /// until the partition heals.
-    pub membership_during_partitions: bool,
-    /// The seed of all random choices.
-    pub seed: Seed,
-}
-
-/// The input from which any faults are drawn. [`ScheduleOptions`] documents the fields that both have.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-#[allow(missing_docs)]
-pub struct DrawOptions {
-    pub faults: Vec<FaultKind>,
-    pub interval: Duration,
-    pub until: Duration,
-    pub nodes: Vec<NodeId>,
     /// The nodes that clients connect to.
     pub client_nodes: Vec<NodeId>,
     /// The roles of the cluster, if it has any.
     pub roles: Vec<Role>,
+    /// Whether the system reports its leaders.
     pub primaries: bool,
+    /// Whether links can be cut by resetting their connections.
     pub resets: bool,
-    pub streams: bool,
+    /// Whether members may be removed and added during partitions. A cluster without a majority then waits
+    /// until the partition heals.
     pub membership_during_partitions: bool,
-    #[doc(hidden)]
+    /// Whether all damage to files stays on one minority.
     pub confines_damage: bool,
     /// How long the system takes to replace its leader, if that is known.
     pub failover: Option<Duration>,
+    /// The seed of all random choices.
     pub seed: Seed,
 }
 
@@ -97,26 +77,6 @@ impl Role {
     }
 }
 
-impl From<&ScheduleOptions> for DrawOptions {
-    fn from(options: &ScheduleOptions) -> DrawOptions {
-        DrawOptions {
-            faults: options.faults.iter().map(|&name| name.into()).collect(),
-            interval: options.interval,
-            until: options.until,
-            nodes: options.nodes.clone(),
-            client_nodes: options.nodes.clone(),
-            roles: Vec::new(),
-            primaries: options.primaries,
-            resets: options.resets,
-            streams: options.streams,
-            membership_during_partitions: options.membership_during_partitions,
-            confines_damage: false,
-            failover: None,
-            seed: options.seed,
-        }
-    }
-}
-
 impl DrawOptions {
     /// Draws faults within what is allowed, in the order of their times. `named`: the faults were requested by
     /// name, so that each kind must hit.
@@ -133,12 +93,19 @@ impl DrawOptions {
         faults.retain(|kind| mix.has(kind));
         let all = Aim::Target(Reach::All);
         let never_all = |kind: &FaultKind| {
-            kind.targets().contains(&Reach::All) && !allowed.aims_of(kind, self.nodes.len()).contains(&all)
+            kind.targets().contains(&Reach::All) && !allowed.aims(kind, self.nodes.len()).contains(&all)
         };
         let keeps_one = faults.iter().any(|kind| kind.definition().ends_processes && never_all(kind));
         plan.extend(Planner::new(self, allowed, faults, Aims::Mix { mix, keeps_one }).plan());
         plan.sort_by_key(|fault| fault.at_ms);
         plan
+    }
+
+    /// Draws the faults of old plans, which list neither their faults nor shapes and targets. Their trials can be
+    /// repeated only if this never changes.
+    pub fn draw_legacy(&self) -> Vec<TimedFault> {
+        let aims = Aims::Legacy(Legacy::default());
+        Planner::new(self, &NemesisOptions::default(), self.possible_kinds(), aims).plan()
     }
 
     /// The fewest nodes that a fault aimed at one of these roles chooses from.
@@ -156,24 +123,6 @@ impl DrawOptions {
         faults.dedup();
         faults
     }
-}
-
-/// Draws faults of all shapes and targets, in the order of their times.
-pub fn draw(options: &ScheduleOptions) -> Vec<ScheduledFault> {
-    draw_with(options, &NemesisOptions::default(), false)
-}
-
-/// As [`DrawOptions::draw`], for the standard faults.
-pub fn draw_with(options: &ScheduleOptions, allowed: &NemesisOptions, named: bool) -> Vec<ScheduledFault> {
-    ScheduledFault::all_of(DrawOptions::from(options).draw(allowed, named))
-}
-
-/// Draws the faults of old plans, which list neither their faults nor shapes and targets. Their trials can be
-/// repeated only if this never changes.
-pub fn draw_legacy(options: &ScheduleOptions) -> Vec<ScheduledFault> {
-    let (options, allowed) = (DrawOptions::from(options), NemesisOptions::default());
-    let aims = Aims::Legacy(Legacy::default());
-    ScheduledFault::all_of(Planner::new(&options, &allowed, options.possible_kinds(), aims).plan())
 }
 
 /// A fault that leaves no majority lasts at most so long, and at least half as long.
@@ -207,7 +156,6 @@ struct Pending {
 
 struct Planner<'o> {
     options: &'o DrawOptions,
-    allowed: &'o NemesisOptions,
     faults: Vec<FaultKind>,
     interval_ms: u64,
     gap_ms: u64,
@@ -237,7 +185,6 @@ impl<'o> Planner<'o> {
         let drawers = faults.iter().map(drawer).collect();
         Planner {
             options,
-            allowed,
             faults,
             interval_ms,
             gap_ms: if options.failover.is_some() { GAP_MS.min(interval_ms / 2) } else { GAP_MS },
@@ -280,10 +227,10 @@ impl<'o> Planner<'o> {
     /// Whether a membership change follows this fault at once, as when operators react to a partition. If so,
     /// it is moved to the front.
     fn is_followed_by_membership(&mut self, injected: &FaultKind) -> bool {
-        if !self.options.membership_during_partitions || *injected != FaultName::Partition {
+        if !self.options.membership_during_partitions || *injected != FaultKind::Partition {
             return false;
         }
-        let Some(at) = self.pending.iter().position(|pending| pending.kind == FaultName::Membership) else {
+        let Some(at) = self.pending.iter().position(|pending| pending.kind == FaultKind::Membership) else {
             return false;
         };
         let follows = self.times.chance(1, 2);
@@ -319,12 +266,12 @@ impl<'o> Planner<'o> {
         let fits = |more: usize| load == 0 || load + more <= self.minority();
         // A partition cannot be short, and the end of the trial would shorten a late one.
         let in_time = last.is_none() || now.saturating_add(partition::DURATION_MS_MIN) <= self.until_ms;
-        if pending.kind == FaultName::Partition {
+        if pending.kind == FaultKind::Partition {
             free && fits(pending.aim.map_or(1, |aim| aim.load(self.options.nodes.len()))) && in_time
-        } else if pending.kind == FaultName::Pause && pending.aim.is_some_and(Aim::is_at_leaders) {
+        } else if pending.kind == FaultKind::Pause && pending.aim.is_some_and(Aim::is_at_leaders) {
             // A leader that is paused for a short time keeps leadership: it is better paused later, and for long.
             free && fits(1)
-        } else if pending.kind == FaultName::Membership {
+        } else if pending.kind == FaultKind::Membership {
             // A removed member is missing until it has joined again, however soon the fault heals.
             free && (fits(1) || self.options.membership_during_partitions && load <= self.minority())
                 && in_time
@@ -396,12 +343,8 @@ impl<'o> Planner<'o> {
         let lasts_ms = lasts_ms.max((definition.needs_ms)(&fault));
         let lasts_ms = lasts_ms.min(self.until_ms.saturating_sub(now)).min(drawer.settings.max_duration_ms());
         (definition.bound)(drawer, &mut fault, lasts_ms);
-        let mut timed = TimedFault::new(now, lasts_ms, fault);
-        if self.options.streams {
-            timed.adapt_to_streams(self.options.seed, self.allowed);
-        }
         self.last.insert(kind.clone(), (now + lasts_ms, load));
-        self.plan.push(timed);
+        self.plan.push(TimedFault::new(now, lasts_ms, fault));
     }
 }
 

@@ -10,7 +10,7 @@ use crate::target::{self, Reach};
 use crate::wording::{self, thousands};
 use crate::{Colours, disk, kill};
 use elenchus_core::cluster::{Lost, ProcessCounts};
-use elenchus_core::fault::{Fault, Loss};
+use elenchus_core::fault::{Fault, FaultAction, Loss};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -19,7 +19,7 @@ pub(crate) const KIND: Definition = Definition {
     description: "kill -9, discard unsynced writes, and restart",
     colours: Some(Colours { light: 0xe199e4, dark: 0x883481 }),
     describe: |fault| Some(describe(fault.mode()?).into()),
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     deposes_leaders: true,
     ends_processes: true,
     promise: Some("writes are synced before they are acknowledged"),
@@ -41,7 +41,7 @@ pub(crate) const KIND: Definition = Definition {
 /// Draws a power failure with this reach.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
     let loss = if rng.chance(1, 3) { Loss::Torn } else { Loss::Unsynced };
-    Fault::Power { nodes: target::draw(rng, nodes, reach), loss }
+    FaultAction::Power { nodes: target::draw(rng, nodes, reach), loss }.into()
 }
 
 /// Which data is lost, for people.
@@ -82,7 +82,8 @@ mod tests {
     #[test]
     fn power_fails_once_and_the_node_is_down_until_the_fault_heals() {
         let trial = Trial::new();
-        let failed = trial.inject(0, &Fault::Power { nodes: nodes(&["n1"]), loss: Loss::Unsynced });
+        let failed =
+            trial.inject(0, &FaultAction::Power { nodes: nodes(&["n1"]), loss: Loss::Unsynced }.into());
         assert!(
             failed.hit && failed.text.contains("lost 4,096 unsynced bytes in 2 files"),
             "{}",
@@ -102,7 +103,7 @@ mod tests {
     fn a_node_that_is_already_down_loses_power_too() {
         let trial = Trial::new();
         trial.inject(0, &kill(&["n1"]));
-        assert!(trial.inject(1, &Fault::Power { nodes: nodes(&["n1"]), loss: Loss::Torn }).hit);
+        assert!(trial.inject(1, &FaultAction::Power { nodes: nodes(&["n1"]), loss: Loss::Torn }.into()).hit);
         trial.heal(0);
         assert_eq!(trial.cluster.node("n1"), DOWN);
         trial.heal(1);

@@ -6,8 +6,7 @@ use crate::kind::{Definition, Injection, Place, check_percent};
 use crate::node_state::Condition;
 use crate::target::{self, Reach};
 use crate::wording::{self, thousands};
-use elenchus_core::fault::{Fault, Limit};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultAction, Limit};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 
@@ -21,9 +20,9 @@ pub(crate) const KIND: Definition = Definition {
         Some(Limit::Memory { mib: 0 }) => Err("the memory limit must be at least 1MiB".into()),
         _ => Ok(()),
     },
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach),
     injection: Injection::Condition(Condition {
-        set: |cluster, node, fault| cluster.restrict(node, fault.and_then(FaultSpec::mode)),
+        set: |cluster, node, fault| cluster.restrict(node, fault.and_then(Fault::mode)),
         may_end_node: true,
     }),
     injected: |fault, effects| {
@@ -52,7 +51,7 @@ pub(crate) const KIND: Definition = Definition {
 /// program.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
     let limit = Limit::Cpu { percent: rng.between(2, 15) as u8 };
-    Fault::Resources { nodes: target::draw(rng, nodes, reach), limit }
+    FaultAction::Resources { nodes: target::draw(rng, nodes, reach), limit }.into()
 }
 
 /// How much a node may use, for people.

@@ -17,37 +17,25 @@ mod repeats;
 use crate::hits::Hits;
 use crate::kind::Definition;
 use crate::pace::Pace;
-use crate::plan::{self, ScheduledFault};
+
 use crate::scenario::{Cue, Player, ScenarioPlan};
 use crate::target::{self, Reach};
 use crate::{TimedFault, membership, partition};
-use elenchus_core::fault::{FaultId, Shape, Target};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
-use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
+use elenchus_core::fault::{Fault, FaultId, Shape, Target};
+use elenchus_core::generator::{Context, Event, What};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
 use repeats::Repeats;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
-
-pub use crate::plan::ScheduleOptions;
-
-/// A [`FaultSchedule`] of standard faults as a generator. It occupies no slot.
-#[derive(Clone, Debug)]
-pub struct Schedule {
-    plan: Vec<ScheduledFault>,
-    faults: FaultSchedule,
-}
 
 /// What a [`FaultSchedule`] asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FaultStep {
     /// Inject this fault now.
-    Inject(FaultId, FaultSpec),
+    Inject(FaultId, Fault),
     /// Heal this fault now.
     Heal(FaultId),
     /// Record that a scenario begins or ends.
@@ -126,41 +114,6 @@ const UNPACED_MAX: u32 = 6;
 /// While crash points wait for the steps of a recovery, the cluster gets its rest only once in so many faults.
 const AIMED_IN_A_ROW: u32 = 3;
 
-impl Schedule {
-    /// A schedule of faults drawn from these options.
-    pub fn new(options: &ScheduleOptions) -> Schedule {
-        Schedule::of(plan::draw(options), options.until).with_substitutes(&options.nodes, options.seed)
-    }
-
-    /// A schedule of these faults, in the order of their times. After `until` all are healed.
-    pub fn of(plan: Vec<ScheduledFault>, until: Duration) -> Schedule {
-        let faults = FaultSchedule::of(plan.iter().cloned().map(Into::into).collect(), until);
-        Schedule { plan, faults }
-    }
-
-    /// See [`FaultSchedule::with_substitutes`].
-    #[must_use]
-    pub fn with_substitutes(self, nodes: &[NodeId], seed: Seed) -> Schedule {
-        Schedule { faults: self.faults.with_substitutes(nodes, seed), ..self }
-    }
-
-    /// See [`FaultSchedule::with_written`].
-    pub fn with_written(self, written: &[ScheduledFault]) -> Schedule {
-        let written: Vec<TimedFault> = written.iter().cloned().map(Into::into).collect();
-        Schedule { faults: self.faults.with_written(&written), ..self }
-    }
-
-    /// An empty schedule.
-    pub fn none() -> Schedule {
-        Schedule::of(Vec::new(), Duration::ZERO)
-    }
-
-    /// The drawn faults, for `plan.json`.
-    pub fn plan(&self) -> &[ScheduledFault] {
-        &self.plan
-    }
-}
-
 impl FaultSchedule {
     /// A schedule of these faults, in the order of their times. After `until` all are healed.
     pub fn of(plan: Vec<TimedFault>, until: Duration) -> FaultSchedule {
@@ -220,7 +173,6 @@ impl FaultSchedule {
     /// The same schedule, whose drawn faults wait for the first [acknowledged
     /// write](FaultSchedule::acknowledged_write), for at most a quarter of its time. Before that, a fault
     /// has no data to lose.
-    #[doc(hidden)]
     #[must_use]
     pub fn after_first_write(self) -> FaultSchedule {
         FaultSchedule { held_until: Some(self.until / 4), ..self }
@@ -228,34 +180,29 @@ impl FaultSchedule {
 
     /// The same schedule, whose gaps count from healing and grow with the cluster's outages. Drawn faults that
     /// are then too late for `until` are left out.
-    #[doc(hidden)]
     #[must_use]
     pub fn paced(self, until: Duration) -> FaultSchedule {
         FaultSchedule { pace: Some(Pace { until, ..Pace::default() }), ..self }
     }
 
     /// The same schedule, which ends after this time as soon as every kind of fault and every scenario has hit.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_soft_limit(self, soft_limit: Option<Duration>) -> FaultSchedule {
         FaultSchedule { soft_limit, ..self }
     }
 
     /// The same schedule, whose scenarios see which of these nodes answer their clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_client_nodes(self, client_nodes: Vec<NodeId>) -> FaultSchedule {
         FaultSchedule { unheard: client_nodes.clone(), client_nodes, ..self }
     }
 
     /// Leaves the ids below this one to other faults.
-    #[doc(hidden)]
     pub fn skip_ids_below(&mut self, id: FaultId) {
         self.next_id = self.next_id.max(id.0);
     }
 
     /// Whether it has ended by its soft limit, so that the operations should end too.
-    #[doc(hidden)]
     pub fn has_ended_early(&self) -> bool {
         self.has_ended_early
     }
@@ -276,7 +223,6 @@ impl FaultSchedule {
     }
 
     /// When the next drawn or written fault is due, unless it waits for something else.
-    #[doc(hidden)]
     pub fn next_injection(&self) -> Option<Time> {
         let at = due(self.waiting.iter().find(|planned| !self.must_wait(planned))?);
         (at < self.until).then_some(self.start? + at)
@@ -499,7 +445,7 @@ impl FaultSchedule {
     }
 
     /// Begins to inject the first fault that is due at `elapsed` and need not wait.
-    fn inject(&mut self, elapsed: Duration) -> Option<(FaultId, FaultSpec)> {
+    fn inject(&mut self, elapsed: Duration) -> Option<(FaultId, Fault)> {
         let ready = |planned: &Planned| due(planned) <= elapsed && !self.must_wait(planned);
         let at = self.waiting.iter().position(ready)?;
         let planned = self.waiting.remove(at)?;
@@ -578,7 +524,7 @@ impl Active {
 }
 
 /// Whether both faults name the same node.
-fn share_a_node(one: &FaultSpec, other: &FaultSpec) -> bool {
+fn share_a_node(one: &Fault, other: &Fault) -> bool {
     match (one.nodes(), other.nodes()) {
         (Some(Target::Nodes(some)), Some(Target::Nodes(others))) => {
             some.iter().any(|node| others.contains(node))
@@ -598,14 +544,11 @@ impl Planned {
 }
 
 /// The same fault on one node, if this one affects the leaders, or members that may not be removable.
-fn substitute_for(scheduled: &TimedFault, nodes: &[NodeId], seed: Seed) -> Option<FaultSpec> {
+fn substitute_for(scheduled: &TimedFault, nodes: &[NodeId], seed: Seed) -> Option<Fault> {
     let mut rng = seed.nth(scheduled.at_ms).rng();
     let mut fault = scheduled.fault.clone();
     let is_refusable = fault.name() == membership::KIND.name && Definition::has_steps(&fault);
-    if !(fault.is_at_leaders() || is_refusable)
-        || !fault.roles.is_empty()
-        || matches!(fault.action, FaultAction::Command { .. })
-    {
+    if !(fault.is_at_leaders() || is_refusable) || !fault.roles.is_empty() || fault.is_command() {
         return None;
     }
     match fault.partition_mut() {
@@ -622,39 +565,43 @@ fn due(planned: &Planned) -> Duration {
     Duration::from_millis(planned.scheduled.at_ms)
 }
 
-impl<O, R> Generator<O, R> for Schedule {
-    fn next(&mut self, cx: &mut Context) -> Next<O> {
-        match self.faults.step(cx.now) {
-            FaultStep::Inject(id, fault) => {
-                let fault = fault.to_fault().expect("this schedule is made of standard faults");
-                Next::Invoke(Context::NEMESIS, Action::Inject(id, fault))
-            }
-            FaultStep::Heal(id) => Next::Invoke(Context::NEMESIS, Action::Heal(id)),
-            FaultStep::Note(_) => unreachable!("this schedule has no scenarios"),
-            FaultStep::Wait(until) => Next::Wait(until),
-            FaultStep::Done => Next::Done,
-        }
-    }
-
-    fn update(&mut self, _cx: &mut Context, event: &Event<O, R>) {
-        self.faults.update(event);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::schedule_options as options;
-    use elenchus_core::fault::{Cut, Fault, Proof, Target};
+    use crate::testing::draw_options as options;
+    use elenchus_core::fault::{Cut, Fault, FaultAction, Proof, Target};
     use elenchus_core::generator::simulate::{End, Perfect, Pretend, Run, simulate};
-    use elenchus_core::generator::{Compose, any, repeat};
+    use elenchus_core::generator::{Action, Compose, Generator, Next, any, repeat};
     use elenchus_core::outcome::{Cause, Outcome};
     use elenchus_core::process::NodeId;
     use std::collections::{BTreeMap, BTreeSet};
 
     type Op = &'static str;
 
-    fn run(schedule: Schedule, system: &mut dyn Pretend<Op, ()>) -> Run<Op, ()> {
+    /// Lets the simulator of generators drive a schedule.
+    impl Generator<Op, ()> for FaultSchedule {
+        fn next(&mut self, cx: &mut Context) -> Next<Op> {
+            match self.step(cx.now) {
+                FaultStep::Inject(id, fault) => Next::Invoke(Context::NEMESIS, Action::Inject(id, fault)),
+                FaultStep::Heal(id) => Next::Invoke(Context::NEMESIS, Action::Heal(id)),
+                FaultStep::Note(_) => unreachable!("these schedules have no scenarios"),
+                FaultStep::Wait(until) => Next::Wait(until),
+                FaultStep::Done => Next::Done,
+            }
+        }
+
+        fn update(&mut self, _cx: &mut Context, event: &Event<Op, ()>) {
+            FaultSchedule::update(self, event);
+        }
+    }
+
+    fn drawn(seed: u64) -> FaultSchedule {
+        let options = options(seed);
+        let plan = options.draw(&crate::NemesisOptions::default(), false);
+        FaultSchedule::of(plan, options.until).with_substitutes(&options.nodes, options.seed)
+    }
+
+    fn run(schedule: FaultSchedule, system: &mut dyn Pretend<Op, ()>) -> Run<Op, ()> {
         let run = simulate(&mut { schedule }, system, Context::new(2), 1000);
         assert_eq!(run.end, End::Done);
         run
@@ -685,7 +632,7 @@ mod tests {
         failing: &'static str,
         inject: u32,
         heal: u32,
-        names: BTreeMap<FaultId, &'static str>,
+        names: BTreeMap<FaultId, String>,
     }
 
     impl Failing {
@@ -713,7 +660,7 @@ mod tests {
         }
 
         fn inject(&mut self, id: FaultId, fault: &Fault) -> (Duration, Result<Proof, Cause>) {
-            self.names.insert(id, fault.name());
+            self.names.insert(id, fault.name().into());
             self.result(id, |system| &mut system.inject)
         }
 
@@ -722,23 +669,23 @@ mod tests {
         }
     }
 
-    fn scheduled(at_ms: u64, lasts_ms: u64, fault: Fault) -> ScheduledFault {
-        ScheduledFault { at_ms, lasts_ms, fault }
+    fn scheduled(at_ms: u64, lasts_ms: u64, fault: Fault) -> TimedFault {
+        TimedFault { at_ms, lasts_ms, fault }
     }
 
     fn kill() -> Fault {
-        Fault::Kill { nodes: elenchus_core::fault::Target::Primaries }
+        FaultAction::Kill { nodes: elenchus_core::fault::Target::Primaries }.into()
     }
 
     fn pause() -> Fault {
-        Fault::Pause { nodes: elenchus_core::fault::Target::Primaries }
+        FaultAction::Pause { nodes: elenchus_core::fault::Target::Primaries }.into()
     }
 
     #[test]
     fn faults_begin_and_end_as_planned_and_the_end_heals_the_rest() {
         let plan =
             vec![scheduled(500, 1000, kill()), scheduled(1000, 9000, pause()), scheduled(1200, 300, kill())];
-        let run = run(Schedule::of(plan, Duration::from_secs(4)), &mut Failing::new("", 0, 0));
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(4)), &mut Failing::new("", 0, 0));
         assert_eq!(
             lines(&run),
             [
@@ -763,12 +710,12 @@ mod tests {
     fn a_fault_waits_while_the_membership_of_one_of_its_nodes_changes() {
         let on = |names: &[&str]| Target::Nodes(names.iter().map(|name| NodeId::new(name)).collect());
         let plan = vec![
-            scheduled(500, 2000, Fault::Membership { nodes: on(&["n2"]) }),
-            scheduled(600, 300, Fault::Pause { nodes: on(&["n2", "n3"]) }),
-            scheduled(700, 300, Fault::Kill { nodes: on(&["n4"]) }),
+            scheduled(500, 2000, FaultAction::Membership { nodes: on(&["n2"]), mode: None }.into()),
+            scheduled(600, 300, FaultAction::Pause { nodes: on(&["n2", "n3"]) }.into()),
+            scheduled(700, 300, FaultAction::Kill { nodes: on(&["n4"]) }.into()),
         ];
         let mut system = Failing { latency: Duration::from_secs(1), ..Failing::new("", 0, 0) };
-        let run = run(Schedule::of(plan, Duration::from_secs(9)), &mut system);
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(9)), &mut system);
         let of_pause: Vec<String> = lines(&run).into_iter().filter(|line| line.ends_with('2')).collect();
         assert_eq!(of_pause, ["1.5 inject 2", "2.5 injected 2", "2.8 heal 2", "3.8 healed 2"]);
         assert_eq!(lines(&run)[..2], ["0.5 inject 0", "0.7 inject 1"]);
@@ -776,7 +723,7 @@ mod tests {
 
     #[test]
     fn written_faults_are_injected_exactly_at_their_time() {
-        let drawn = Schedule::of(
+        let drawn = FaultSchedule::of(
             vec![scheduled(500, 2000, kill()), scheduled(900, 300, kill())],
             Duration::from_secs(4),
         );
@@ -813,7 +760,7 @@ mod tests {
     #[test]
     fn a_schedule_ends_with_its_last_fault() {
         let run = run(
-            Schedule::of(vec![scheduled(500, 100, kill())], Duration::from_secs(90)),
+            FaultSchedule::of(vec![scheduled(500, 100, kill())], Duration::from_secs(90)),
             &mut Failing::new("", 0, 0),
         );
         assert_eq!(run.ended, Time(800_000_000));
@@ -822,7 +769,7 @@ mod tests {
     #[test]
     fn a_fault_that_could_not_be_injected_is_healed_and_tried_again() {
         let plan = vec![scheduled(500, 1000, kill())];
-        let run = run(Schedule::of(plan, Duration::from_secs(9)), &mut Failing::new("kill", 1, 0));
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(9)), &mut Failing::new("kill", 1, 0));
         assert_eq!(
             lines(&run),
             [
@@ -842,7 +789,7 @@ mod tests {
     fn another_node_is_affected_when_no_node_leads() {
         let cut = partition::draw(&mut Seed(1).rng(), &NodeId::numbered(5), Shape::Primaries);
         for (fault, name) in [(kill(), "kill"), (cut, "partition")] {
-            let drawn = Schedule::of(vec![scheduled(500, 1000, fault.clone())], Duration::from_secs(9));
+            let drawn = FaultSchedule::of(vec![scheduled(500, 1000, fault.clone())], Duration::from_secs(9));
             let drawn = drawn.with_substitutes(&NodeId::numbered(5), Seed(7));
             let run = run(drawn, &mut Failing::new(name, 1, 0));
             assert_eq!(
@@ -864,11 +811,11 @@ mod tests {
             });
             let injected: Vec<Fault> = injected.collect();
             assert_eq!((&injected[0], injected[1].name()), (&fault, name));
-            match &injected[1] {
-                Fault::Partition { shape, cut: Cut::Links(links), .. } => {
+            match &injected[1].action {
+                FaultAction::Partition { shape, cut: Cut::Links(links), .. } => {
                     assert_eq!((*shape, links.len()), (Shape::One, 8));
                 }
-                other => assert!(matches!(other.nodes(), Some(Target::Nodes(nodes)) if nodes.len() == 1)),
+                _ => assert!(matches!(injected[1].nodes(), Some(Target::Nodes(nodes)) if nodes.len() == 1)),
             }
         }
     }
@@ -876,7 +823,7 @@ mod tests {
     #[test]
     fn a_written_fault_on_the_leaders_is_tried_until_there_is_one() {
         let none =
-            Schedule::of(vec![], Duration::from_secs(9)).with_substitutes(&NodeId::numbered(5), Seed(7));
+            FaultSchedule::of(vec![], Duration::from_secs(9)).with_substitutes(&NodeId::numbered(5), Seed(7));
         let run = run(none.with_written(&[scheduled(500, 1000, kill())]), &mut Failing::new("kill", 1, 0));
         let injected = run
             .events
@@ -888,7 +835,7 @@ mod tests {
     #[test]
     fn an_injection_is_tried_a_limited_number_of_times() {
         let plan = vec![scheduled(500, 1000, kill())];
-        let run = run(Schedule::of(plan, Duration::from_secs(60)), &mut Failing::new("kill", 99, 0));
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(60)), &mut Failing::new("kill", 99, 0));
         let injections = lines(&run).iter().filter(|line| line.contains("inject ")).count();
         assert_eq!(injections, TRIES_MAX as usize);
         let heals = lines(&run).iter().filter(|line| line.contains("healed ")).count();
@@ -898,7 +845,7 @@ mod tests {
     #[test]
     fn a_fault_that_could_not_be_healed_is_tried_again_even_after_the_end() {
         let plan = vec![scheduled(500, 1000, kill()), scheduled(900, 100, kill())];
-        let run = run(Schedule::of(plan, Duration::from_secs(2)), &mut Failing::new("kill", 0, 2));
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(2)), &mut Failing::new("kill", 0, 2));
         assert_eq!(
             lines(&run),
             [
@@ -917,7 +864,7 @@ mod tests {
     #[test]
     fn the_schedule_ends_when_a_fault_never_heals() {
         let plan = vec![scheduled(500, 1000, kill())];
-        let run = run(Schedule::of(plan, Duration::from_secs(2)), &mut Failing::new("kill", 0, 99));
+        let run = run(FaultSchedule::of(plan, Duration::from_secs(2)), &mut Failing::new("kill", 0, 99));
         let heals = lines(&run).iter().filter(|line| line.contains("healed 0!")).count();
         assert_eq!(heals, TRIES_MAX as usize);
     }
@@ -926,7 +873,7 @@ mod tests {
     fn every_fault_is_healed_at_the_end_also_after_failures() {
         for seed in 0..200 {
             let failing = ["", "partition", "kill", "pause", "clock"][seed as usize % 5];
-            let run = run(Schedule::new(&options(seed)), &mut Failing::new(failing, 2, 2));
+            let run = run(drawn(seed), &mut Failing::new(failing, 2, 2));
             let (mut open, mut kinds, mut in_force) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
             for event in &run.events {
                 match &event.what {
@@ -951,7 +898,7 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_events() {
-        let trial = |seed| run(Schedule::new(&options(seed)), &mut Failing::new("kill", 1, 1)).events;
+        let trial = |seed| run(drawn(seed), &mut Failing::new("kill", 1, 1)).events;
         assert_eq!(trial(11), trial(11));
         assert_ne!(trial(11), trial(12));
     }
@@ -960,7 +907,7 @@ mod tests {
     fn clients_invoke_operations_while_faults_are_in_force() {
         let clients =
             repeat("op").delay(Duration::from_millis(10)).time_limit(Duration::from_secs(20)).clients();
-        let both = any(vec![clients.boxed::<Op, ()>(), Schedule::new(&options(3)).nemesis().boxed()]);
+        let both = any(vec![clients.boxed::<Op, ()>(), drawn(3).nemesis().boxed()]);
         let run = simulate(&mut { both }, &mut Perfect(Duration::from_millis(5)), Context::new(2), 100_000);
         assert_eq!((run.end, run.invocations().len()), (End::Done, 2000));
         assert!(run.events.iter().any(|event| matches!(event.what, What::Healed(..))));
@@ -969,9 +916,11 @@ mod tests {
     #[test]
     fn drawn_faults_wait_for_the_first_write_or_a_quarter_of_the_time() {
         let at = |ms| Time::from(Duration::from_millis(ms));
-        let fault = |ms, fault: Fault| TimedFault::new(ms, 60_000, fault.into());
-        let (kill, pause) =
-            (Fault::Kill { nodes: Target::Primaries }, Fault::Pause { nodes: Target::Primaries });
+        let fault = |ms, fault: Fault| TimedFault::new(ms, 60_000, fault);
+        let (kill, pause) = (
+            FaultAction::Kill { nodes: Target::Primaries }.into(),
+            FaultAction::Pause { nodes: Target::Primaries }.into(),
+        );
         let held = FaultSchedule::of(vec![fault(100, kill), fault(300, pause)], Duration::from_secs(20));
         let mut held = held.after_first_write();
         assert_eq!((held.step(at(0)), held.next_injection()), (FaultStep::Wait(Some(at(5000))), None));
@@ -983,8 +932,10 @@ mod tests {
 
     #[test]
     fn an_empty_schedule_is_done_at_once() {
-        assert_eq!(run(Schedule::none(), &mut Failing::new("", 0, 0)).events, []);
-        assert!(Schedule::none().plan().is_empty());
+        assert_eq!(
+            run(FaultSchedule::of(Vec::new(), Duration::ZERO), &mut Failing::new("", 0, 0)).events,
+            []
+        );
     }
 
     /// When kills that are planned every 3 s begin, in tenths of a second, if healing and recovery take so long.
@@ -993,7 +944,7 @@ mod tests {
     }
 
     fn paced_kills_within(soft_limit: Option<Duration>, healing: u64, recovery: u64, hit: bool) -> Vec<u64> {
-        let plan = (0..10).map(|nth| scheduled(1_000 + 3_000 * nth, 1_000, kill()).into()).collect();
+        let plan = (0..10).map(|nth| scheduled(1_000 + 3_000 * nth, 1_000, kill())).collect();
         let until = Duration::from_secs(30);
         let mut schedule = FaultSchedule::of(plan, until).paced(until).with_soft_limit(soft_limit);
         let proof = || Ok(Proof { nodes: vec![], links: vec![], hit, text: String::new() });
@@ -1040,7 +991,7 @@ mod tests {
 
     #[test]
     fn a_delay_during_a_fault_is_not_added_again_when_it_heals() {
-        let plan = [0, 3_000].map(|at_ms| scheduled(at_ms, 1_000, kill()).into());
+        let plan = [0, 3_000].map(|at_ms| scheduled(at_ms, 1_000, kill()));
         let until = Duration::from_secs(300);
         let mut schedule = FaultSchedule::of(plan.into(), until).paced(until);
         schedule.pace.as_mut().unwrap().hit.insert("kill".into());

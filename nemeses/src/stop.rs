@@ -2,23 +2,18 @@
 //!
 //! A rolling restart stops its first node for the duration of the fault, and its healing goes through the others.
 
-use crate::Colours;
 use crate::draw::Drawer;
-use crate::kill;
-use crate::kind::{Definition, Place, Selection, optional_mode};
+use crate::kind::{Definition, Place, Selection};
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
 use crate::target::{self, Reach};
-use elenchus_core::fault::Target;
-use elenchus_core::fault_spec::FaultSpec;
+use crate::{Colours, kill};
+use elenchus_core::fault::{Fault, FaultAction, StopMode, Target};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use serde::{Deserialize, Serialize};
-
-const NAME: &str = "stop";
 
 pub(crate) const KIND: Definition = Definition {
-    name: NAME,
+    name: "stop",
     description: "shut nodes down gracefully and restart them, at once or one after the other",
     promise: Some("a node shuts down cleanly on SIGTERM"),
     colours: Some(Colours { light: 0xb45309, dark: 0xfbbf24 }),
@@ -26,7 +21,6 @@ pub(crate) const KIND: Definition = Definition {
     selection: Selection::Named,
     keys: &["targets", "roles", "modes", "max-duration"],
     modes: &["at-once", "rolling"],
-    check: |fault| optional_mode::<Mode>(fault).map(drop),
     draw,
     deposes_leaders: true,
     ends_processes: true,
@@ -44,29 +38,22 @@ pub(crate) const KIND: Definition = Definition {
     ..Definition::USUAL
 };
 
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Mode {
-    #[default]
-    AtOnce,
-    Rolling,
+pub(crate) fn of(nodes: Vec<NodeId>, mode: StopMode) -> Fault {
+    FaultAction::Stop { nodes: Target::Nodes(nodes), mode: Some(mode) }.into()
 }
 
-pub(crate) fn of(nodes: Vec<NodeId>, mode: Mode) -> FaultSpec {
-    FaultSpec::other(NAME, Target::Nodes(nodes), mode)
+fn is_rolling(fault: &Fault) -> bool {
+    fault.mode() == Some(StopMode::Rolling)
 }
 
-fn is_rolling(fault: &FaultSpec) -> bool {
-    fault.mode() == Some(Mode::Rolling)
-}
-
-fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> Fault {
     if reach == Reach::Primaries || drawer.mode() != "rolling" {
-        return FaultSpec::other(NAME, target::draw(&mut drawer.rng, nodes, reach), Mode::AtOnce);
+        let nodes = target::draw(&mut drawer.rng, nodes, reach);
+        return FaultAction::Stop { nodes, mode: Some(StopMode::AtOnce) }.into();
     }
     let mut order = nodes.to_vec();
     drawer.rng.shuffle(&mut order);
-    of(order, Mode::Rolling)
+    of(order, StopMode::Rolling)
 }
 
 /// The instances that the injection stops, and those that follow.

@@ -57,13 +57,8 @@ pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Target {
     Target::Nodes(order.into_iter().map(|at| nodes[at].clone()).collect())
 }
 
-/// Resolves a target to instances, now. If no node leads this is an error: a fault for the leaders must not
-/// affect others.
-pub async fn resolve(cluster: &dyn Cluster, target: &Target) -> Result<Vec<NodeId>, Cause> {
-    instances(cluster, target, &[]).await
-}
-
-/// The instances of these roles (of all, if there are none) that a target means now.
+/// The instances of these roles (of all, if there are none) that a target means now. If no node leads this is an
+/// error: a fault for the leaders must not affect others.
 pub(crate) async fn instances(
     cluster: &dyn Cluster,
     target: &Target,

@@ -1,17 +1,18 @@
 //! Shared by the tests: a cluster in memory, a nemesis on it, and a way to wait without a runtime.
 
-use crate::{FaultName, Nemesis, ScheduleOptions};
+use crate::plan::DrawOptions;
+use crate::{FaultKind, Nemesis};
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts};
-use elenchus_core::cluster::{Release, Upgrades};
+use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts, Release, Upgrades};
+use elenchus_core::crash_point::CrashPoint;
 use elenchus_core::fault::{
-    ClockFault, Cut, CutMode, DiskFault, Fault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault,
-    Proof, Shape, Target, UNFIT,
+    ClockFault, ConnectionFault, Cut, CutMode, DiskFault, Fault, FaultAction, FaultId, FileDamage, Lie,
+    Limit, Link, Loss, PacketFault, Proof, Shape, Target, UNFIT,
 };
-use elenchus_core::fault_spec::{ConnectionFault, FaultSpec};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
+use elenchus_core::threads::Holds;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -31,17 +32,24 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     panic!("the future never ends");
 }
 
+/// The kinds that a trial has by default.
+pub(crate) const DEFAULT: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Clock];
+
 /// The default faults on five nodes, for 20 s.
-pub(crate) fn schedule_options(seed: u64) -> ScheduleOptions {
-    ScheduleOptions {
-        faults: FaultName::DEFAULT.to_vec(),
+pub(crate) fn draw_options(seed: u64) -> DrawOptions {
+    DrawOptions {
+        faults: DEFAULT.to_vec(),
         interval: Duration::from_secs(2),
         until: Duration::from_secs(20),
         nodes: NodeId::numbered(5),
+        client_nodes: NodeId::numbered(5),
+        roles: Vec::new(),
         primaries: true,
         resets: true,
-        streams: false,
         membership_during_partitions: false,
+        confines_damage: false,
+        failover: None,
         seed: Seed(seed),
     }
 }
@@ -51,24 +59,24 @@ pub(crate) fn nodes(names: &[&str]) -> Target {
 }
 
 pub(crate) fn kill(names: &[&str]) -> Fault {
-    Fault::Kill { nodes: nodes(names) }
+    FaultAction::Kill { nodes: nodes(names) }.into()
 }
 
 pub(crate) fn pause(names: &[&str]) -> Fault {
-    Fault::Pause { nodes: nodes(names) }
+    FaultAction::Pause { nodes: nodes(names) }.into()
 }
 
 pub(crate) fn clock_jump(names: &[&str], delta_ms: i64) -> Fault {
-    Fault::Clock { nodes: nodes(names), skew: ClockFault::Bump { delta_ms } }
+    FaultAction::Clock { nodes: nodes(names), skew: ClockFault::Bump { delta_ms } }.into()
 }
 
 pub(crate) fn packet_fault(names: &[&str], trouble: PacketFault) -> Fault {
-    Fault::Packets { nodes: nodes(names), trouble }
+    FaultAction::Packets { nodes: nodes(names), trouble }.into()
 }
 
 pub(crate) fn cut_links(pairs: &[(&str, &str)]) -> Fault {
     let links = pairs.iter().map(|(a, b)| Link { from: NodeId::new(a), to: NodeId::new(b) }).collect();
-    Fault::Partition { shape: Shape::OneWay, cut: Cut::Links(links), manner: CutMode::Drop }
+    FaultAction::Partition { shape: Shape::OneWay, cut: Cut::Links(links), manner: CutMode::Drop }.into()
 }
 
 pub(crate) const UP: NodeState = NodeState { running: true, paused: false, offset_ns: 0 };
@@ -463,13 +471,29 @@ impl Cluster for FakeCluster {
         self.condition("connections", node, fault.is_some())
     }
 
-    fn set_condition<'a>(
+    fn arm_crash_point<'a>(
         &'a self,
         node: &'a NodeId,
-        kind: &'a str,
-        fault: Option<FaultSpec>,
+        point: Option<CrashPoint>,
+        _files: Option<String>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
-        self.condition(kind, node, fault.is_some())
+        self.condition("crash-point", node, point.is_some())
+    }
+
+    fn hold_threads<'a>(
+        &'a self,
+        node: &'a NodeId,
+        holds: Option<Holds>,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.condition("threads", node, holds.is_some())
+    }
+
+    fn delete_pod<'a>(
+        &'a self,
+        node: &'a NodeId,
+        phase: FaultPhase,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.condition("delete-pod", node, phase == FaultPhase::Inject)
     }
 
     fn shut_down<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {

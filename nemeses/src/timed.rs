@@ -1,29 +1,15 @@
 //! A fault with its time and duration.
 
 use crate::options::NemesisOptions;
-use crate::{FaultName, packets};
+use crate::{FaultKind, packets};
 use elenchus_core::fault::Fault;
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::random::Seed;
 use serde::{Deserialize, Serialize};
 
 /// One fault of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct TimedFault {
-    /// When it is injected, in milliseconds from the start of the schedule.
-    pub at_ms: u64,
-    /// How long it is in force, in milliseconds.
-    pub lasts_ms: u64,
-    /// What it is.
-    pub fault: FaultSpec,
-}
-
-/// The predecessor of [`TimedFault`], for the faults that [`Fault`] can express.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ScheduledFault {
     /// When it is injected, in milliseconds from the start of the schedule.
     pub at_ms: u64,
     /// How long it is in force, in milliseconds.
@@ -34,7 +20,7 @@ pub struct ScheduledFault {
 
 impl TimedFault {
     /// A fault that is injected at `at_ms` and lasts `lasts_ms`.
-    pub fn new(at_ms: u64, lasts_ms: u64, fault: FaultSpec) -> TimedFault {
+    pub fn new(at_ms: u64, lasts_ms: u64, fault: Fault) -> TimedFault {
         TimedFault { at_ms, lasts_ms, fault }
     }
 
@@ -43,30 +29,7 @@ impl TimedFault {
         if let Some(trouble) = self.fault.mode_mut() {
             let rng = &mut seed.stream("streams").nth(self.at_ms).rng();
             *trouble = packets::draw_for_streams(rng);
-            packets::bound(rng, trouble, allowed.of(&FaultName::Packets.into()));
+            packets::bound(rng, trouble, allowed.of(&FaultKind::Packets));
         }
-    }
-}
-
-impl ScheduledFault {
-    /// Replaces a packet fault by one that is possible on byte streams.
-    pub fn adapt_to_streams(&mut self, seed: Seed) {
-        if let Fault::Packets { trouble, .. } = &mut self.fault {
-            *trouble = packets::draw_for_streams(&mut seed.stream("streams").nth(self.at_ms).rng());
-        }
-    }
-
-    /// Those of these faults that this type can express.
-    pub fn all_of(faults: Vec<TimedFault>) -> Vec<ScheduledFault> {
-        let convert = |TimedFault { at_ms, lasts_ms, fault }| {
-            Some(ScheduledFault { at_ms, lasts_ms, fault: fault.to_fault()? })
-        };
-        faults.into_iter().filter_map(convert).collect()
-    }
-}
-
-impl From<ScheduledFault> for TimedFault {
-    fn from(old: ScheduledFault) -> TimedFault {
-        TimedFault::new(old.at_ms, old.lasts_ms, old.fault.into())
     }
 }

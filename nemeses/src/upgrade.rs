@@ -2,18 +2,17 @@
 //! upgrades the others and finalizes, or takes the first ones back.
 
 use crate::draw::Drawer;
-use crate::kind::{Definition, Place, Selection, optional_mode};
+use crate::kind::{Definition, Place, Selection};
+use elenchus_core::fault::{FaultAction, StopMode, UpgradeMode};
 
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
 
-use crate::{Colours, FaultKind, TimedFault, stop};
+use crate::{Colours, TimedFault, stop};
 use elenchus_core::cluster::{Release, Upgrades};
-use elenchus_core::fault::Target;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, Target};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use serde::Deserialize;
 
 /// The name of the fault.
 pub const NAME: &str = "upgrade";
@@ -27,15 +26,14 @@ pub(crate) const KIND: Definition = Definition {
     colours: Some(Colours { light: 0x0f766e, dark: 0x5eead4 }),
     describe: |fault| {
         Some(String::from(match mode(fault) {
-            Mode::Rolling => "then the others, one at a time",
-            Mode::AtOnce => "at once",
-            Mode::Rollback => "and back",
+            UpgradeMode::Rolling => "then the others, one at a time",
+            UpgradeMode::AtOnce => "at once",
+            UpgradeMode::Rollback => "and back",
         }))
     },
     selection: Selection::Named,
     keys: &["modes", "max-duration"],
     modes: &["rolling", "at-once", ROLLBACK],
-    check: |fault| optional_mode::<Mode>(fault).map(drop),
     plan: Some(plan),
     procedure: Some(Procedure {
         inject: |operator| Box::pin(switch(operator, operator.targets, Release::New)),
@@ -50,42 +48,33 @@ pub(crate) const KIND: Definition = Definition {
     ..Definition::USUAL
 };
 
-#[derive(Clone, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Mode {
-    #[default]
-    Rolling,
-    AtOnce,
-    Rollback,
-}
-
-fn mode(fault: &FaultSpec) -> Mode {
+fn mode(fault: &Fault) -> UpgradeMode {
     fault.mode().unwrap_or_default()
 }
 
-/// The kind of the fault.
-pub fn kind() -> FaultKind {
-    NAME.parse().expect("it is built in")
-}
-
 /// Whether this is an upgrade that goes back.
-pub fn is_rollback(fault: &FaultSpec) -> bool {
-    fault.name() == NAME && mode(fault) == Mode::Rollback
+pub fn is_rollback(fault: &Fault) -> bool {
+    mode(fault) == UpgradeMode::Rollback
 }
 
 /// The `stop` that restarts the same nodes as this upgrade of a cluster with these `nodes`, and keeps their version.
-pub fn restarts(fault: &FaultSpec, nodes: &[NodeId]) -> Option<FaultSpec> {
+pub fn restarts(fault: &Fault, nodes: &[NodeId]) -> Option<Fault> {
     let Target::Nodes(first) = fault.nodes()? else { return None };
     let others = nodes.iter().filter(|node| !first.contains(node) && !is_rollback(fault));
     let order = first.iter().chain(others).cloned().collect();
-    Some(stop::of(order, if mode(fault) == Mode::AtOnce { stop::Mode::AtOnce } else { stop::Mode::Rolling }))
+    Some(stop::of(
+        order,
+        if mode(fault) == UpgradeMode::AtOnce { StopMode::AtOnce } else { StopMode::Rolling },
+    ))
 }
 
 /// One upgrade, which may follow one that is taken back. Each stage gets an eighth to a quarter of the time, so that
 /// there are writes before it and reads after it.
 fn plan(drawer: &mut Drawer<'_>) -> Vec<TimedFault> {
-    let modes = match drawer.mode() {
-        ROLLBACK if drawer.settings.modes != [ROLLBACK] => vec![ROLLBACK, drawer.mode()],
+    let modes = match draw_mode(drawer) {
+        UpgradeMode::Rollback if drawer.settings.modes != [ROLLBACK] => {
+            vec![UpgradeMode::Rollback, draw_mode(drawer)]
+        }
         mode => vec![mode],
     };
     let stage_ms = drawer.options.until.as_millis() as u64 / 4 / modes.len() as u64;
@@ -94,20 +83,25 @@ fn plan(drawer: &mut Drawer<'_>) -> Vec<TimedFault> {
     for mode in modes {
         let at_ms = end_ms + drawer.rng.between(stage_ms / 2, stage_ms);
         let lasts_ms = drawer.rng.between(stage_ms / 2, stage_ms).min(drawer.settings.max_duration_ms());
-        faults.push(TimedFault::new(
-            at_ms,
-            lasts_ms,
-            FaultSpec::other(NAME, first_nodes(drawer, mode), mode),
-        ));
+        let action = FaultAction::Upgrade { nodes: first_nodes(drawer, mode), mode: Some(mode) };
+        faults.push(TimedFault::new(at_ms, lasts_ms, action.into()));
         end_ms = at_ms + lasts_ms;
     }
     faults
 }
 
+fn draw_mode(drawer: &mut Drawer<'_>) -> UpgradeMode {
+    match drawer.mode() {
+        "at-once" => UpgradeMode::AtOnce,
+        ROLLBACK => UpgradeMode::Rollback,
+        _ => UpgradeMode::Rolling,
+    }
+}
+
 /// Some nodes but not all, unless they go at once.
-fn first_nodes(drawer: &mut Drawer<'_>, mode: &str) -> Target {
+fn first_nodes(drawer: &mut Drawer<'_>, mode: UpgradeMode) -> Target {
     let mut nodes = drawer.options.nodes.clone();
-    if mode != "at-once" && nodes.len() > 1 {
+    if mode != UpgradeMode::AtOnce && nodes.len() > 1 {
         drawer.rng.shuffle(&mut nodes);
         nodes.truncate(drawer.rng.between(1, nodes.len() as u64 - 1) as usize);
     }
@@ -137,7 +131,7 @@ async fn switch(operator: &Operator<'_>, instances: &[NodeId], release: Release)
     let upgrades = upgrades(operator)?;
     let mut instances = instances.to_vec();
     instances.retain(|instance| upgrades.installed(instance).is_some_and(|installed| installed != release));
-    let batch_size = if mode(operator.fault) == Mode::AtOnce { usize::MAX } else { 1 };
+    let batch_size = if mode(operator.fault) == UpgradeMode::AtOnce { usize::MAX } else { 1 };
     for batch in instances.chunks(batch_size) {
         at_once(batch, async |instance| {
             upgrades.announce(instance, release);

@@ -3,13 +3,12 @@
 use crate::kind::Definition;
 use crate::node_state::{Effect, Effects};
 use crate::target::names;
-use elenchus_core::fault::{Link, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, Link, Target};
 use elenchus_core::process::NodeId;
 use std::collections::BTreeSet;
 
 /// The roles, targets and mode of a fault: `pd: n1, n2, 20 % lost`.
-pub fn describe(fault: &FaultSpec) -> String {
+pub fn describe(fault: &Fault) -> String {
     let target = fault.nodes().map(|target| match target {
         Target::Nodes(nodes) => names(nodes),
         Target::Primaries => "the leaders".to_owned(),
@@ -23,7 +22,7 @@ pub fn describe(fault: &FaultSpec) -> String {
 }
 
 /// The proof of a condition that was just set: `n1, n2: 20 % lost; affected packets are counted when…`.
-pub(crate) fn counted_later(effects: &Effects, fault: &FaultSpec, thing: &str) -> String {
+pub(crate) fn counted_later(effects: &Effects, fault: &Fault, thing: &str) -> String {
     format!("{}: {}; affected {thing}s are counted when the fault heals", nodes(effects), mode(fault))
 }
 
@@ -33,7 +32,7 @@ pub(crate) fn nodes(effects: &Effects) -> String {
 }
 
 /// The mode of a fault, as in the report.
-pub(crate) fn mode(fault: &FaultSpec) -> String {
+pub(crate) fn mode(fault: &Fault) -> String {
     (Definition::of(fault).describe)(fault).unwrap_or_default()
 }
 

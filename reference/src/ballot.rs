@@ -11,7 +11,7 @@ pub struct Ballot(pub u64);
 
 impl Ballot {
     /// The lowest ballot of a node above this one.
-    pub fn next_of(self, node: Peer, nodes: usize) -> Ballot {
+    pub(crate) fn next_of(self, node: Peer, nodes: usize) -> Ballot {
         let (node, nodes) = (u64::from(node.0), nodes as u64);
         let round = (self.0 + nodes - node) / nodes;
         Ballot(round * nodes + node)
@@ -29,7 +29,7 @@ pub struct Quorums {
 
 impl Quorums {
     /// Majorities.
-    pub fn majorities(nodes: u16) -> Quorums {
+    pub(crate) fn majorities(nodes: u16) -> Quorums {
         Quorums { promises: nodes / 2 + 1, accepts: nodes / 2 + 1 }
     }
 

@@ -88,7 +88,8 @@ impl Decoder {
     }
 
     /// Whether the stream may end here: no frame has begun.
-    pub fn at_boundary(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn at_boundary(&self) -> bool {
         self.error.is_none() && self.start == self.buffer.len()
     }
 }

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 /// The version of frames, messages and this hello; both ends must have the same.
-pub const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 2;
 
 /// The first frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hello {
-    /// [`VERSION`] of the sender.
+    /// `VERSION` of the sender.
     pub version: u32,
     /// The identifier of the cluster: one random number for all its nodes and clients, a new one for each
     /// trial.

@@ -68,7 +68,7 @@ impl Kv {
         self.sessions.len()
     }
 
-    /// Applies the log entry at `index`. Reads are not logged; [`Kv::read`] answers them.
+    /// Applies the log entry at `index`. Reads are not logged; `Kv::read` answers them.
     pub fn apply(&mut self, index: u64, request: &Request) -> Answer {
         if self.bugs.has(Bug::RestartAppliesTwice) {
             self.previous_sessions = self.sessions.clone();
@@ -177,7 +177,7 @@ impl Kv {
 
     /// For a bug: decides each cas of a write by the current state, and replaces it by a put that cannot be
     /// refused. Returns the answer if a cas is refused.
-    pub fn decide_cas(&self, request: Request) -> Result<Request, Answer> {
+    pub(crate) fn decide_cas(&self, request: Request) -> Result<Request, Answer> {
         let Request::Write { session, number, commands } = request else { return Ok(request) };
         let mut decided = Vec::with_capacity(commands.len());
         for (at, command) in commands.into_iter().enumerate() {
@@ -194,7 +194,7 @@ impl Kv {
         Ok(Request::Write { session, number, commands: decided })
     }
 
-    /// The state for a snapshot: [`Kv::encode`], unless a bug combines it with older sessions.
+    /// The state for a snapshot: `Kv::encode`, unless a bug combines it with older sessions.
     pub fn snapshot(&self) -> Vec<u8> {
         let uses_previous = self.bugs.has(Bug::RestartAppliesTwice);
         self.encode_with(if uses_previous { &self.previous_sessions } else { &self.sessions })
@@ -222,7 +222,7 @@ impl Kv {
         bytes
     }
 
-    /// Decodes the bytes of [`Kv::encode`]; `None` if they are invalid.
+    /// Decodes the bytes of `Kv::encode`; `None` if they are invalid.
     pub fn decode(bytes: &[u8], bugs: Bugs) -> Option<Kv> {
         let mut reader = Reader::new(bytes);
         (reader.u8()? == VERSION).then_some(())?;

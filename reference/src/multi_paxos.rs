@@ -89,7 +89,7 @@ pub enum Record {
 
 /// One node of a Multi-Paxos cluster.
 #[derive(Debug)]
-pub struct MultiPaxos {
+pub(crate) struct MultiPaxos {
     quorums: Quorums,
     flaw: Option<Flaw>,
     acceptor: Acceptor,

@@ -53,7 +53,7 @@ pub enum Mistake {
 
 /// One node: a gateway, and replicas of some ranges.
 #[derive(Debug)]
-pub struct MultiRaft {
+pub(crate) struct MultiRaft {
     mistake: Option<Mistake>,
     groups: BTreeMap<RangeId, Group>,
     gateway: Gateway,

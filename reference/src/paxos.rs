@@ -55,7 +55,7 @@ pub enum Mistake {
 
 /// A proposed value, and the write that proposed it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proposed {
+pub(crate) struct Proposed {
     /// The value.
     pub value: Datum,
     /// The client's session and the number of its write. They tell whether a client has set the value itself.
@@ -102,7 +102,7 @@ struct Acceptor {
 
 /// One node.
 #[derive(Debug, Default)]
-pub struct Paxos {
+pub(crate) struct Paxos {
     mistake: Option<Mistake>,
     acceptors: BTreeMap<String, Acceptor>,
     /// What this node knows to be chosen.

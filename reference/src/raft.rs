@@ -7,7 +7,7 @@
 //!
 //! | module | section of the dissertation |
 //! |---|---|
-//! | [`entry`], [`log`] | 3.3, 3.5: terms, indices, the log |
+//! | [`entry`], `log` | 3.3, 3.5: terms, indices, the log |
 //! | [`message`] | the messages between servers |
 //! | [`membership`] | 4.1, 4.3: configurations, and those in the log |
 //! | `election` | 3.4, 3.6.1, 9.6, 4.2.3, 6.2: votes, pre-votes, stepping down without a quorum |
@@ -19,7 +19,7 @@
 
 mod election;
 pub mod entry;
-pub mod log;
+pub(crate) mod log;
 pub mod membership;
 pub mod membership_change;
 pub mod message;
@@ -91,7 +91,7 @@ pub struct ReadId(pub u64);
 /// The actions that the caller has to carry out after a step. Steps add to it.
 #[derive(Clone, Debug, Default)]
 pub struct Effects {
-    /// Messages to send, in order. Those for which [`Message::waits_for_disk`] is true are sent once all
+    /// Messages to send, in order. Those for which `Message::waits_for_disk` is true are sent once all
     /// changes so far are durable.
     pub messages: Vec<(Peer, Message)>,
     /// Term or vote changed: write [`Raft::hard_state`].

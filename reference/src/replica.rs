@@ -2,7 +2,7 @@
 //! trait [`Replica`].
 //!
 //! The changes of a step are durable before anything that depends on them is sent: some messages wait for the
-//! sync that covers them ([`crate::raft::message::Message::waits_for_disk`]), the others are sent at once.
+//! sync that covers them (`crate::raft::message::Message::waits_for_disk`), the others are sent at once.
 //! During a sync, writes and such messages are collected for the next one.
 //!
 //! A follower forwards its clients' requests to the leader and returns the answers. It does not answer a

@@ -1,5 +1,5 @@
 //! The write-ahead log, which makes a server's term, vote, log and snapshot durable, in a
-//! [`journal`] with the name `raft.wal`.
+//! `journal` with the name `raft.wal`.
 //!
 //! It adds what Raft needs to know: up to which index the log is durable.
 
@@ -15,9 +15,9 @@ pub use crate::journal::{Cut, Damage};
 pub use crate::wal::recover::{Recovered, recover};
 
 /// The name of the log file.
-pub const FILE: &str = "raft.wal";
+pub(crate) const FILE: &str = "raft.wal";
 /// The name of a new log file until it is complete.
-pub const NEW_FILE: &str = "raft.wal.new";
+pub(crate) const NEW_FILE: &str = "raft.wal.new";
 
 /// In version 1, from before changes of the membership, a snapshot has no configuration.
 const FORMAT: Format = Format { file: FILE, new_file: NEW_FILE, magic: &[*b"ELRAFTW\x02", *b"ELRAFTW\x01"] };
@@ -26,7 +26,7 @@ const FORMAT: Format = Format { file: FILE, new_file: NEW_FILE, magic: &[*b"ELRA
 ///
 /// Invariant: at most one sync is in progress.
 #[derive(Clone, Debug)]
-pub struct Wal {
+pub(crate) struct Wal {
     journal: Journal,
     /// The index up to which the log is durable after the sync in progress.
     covers: Index,
@@ -34,7 +34,7 @@ pub struct Wal {
 
 /// The contents of a new file.
 #[derive(Clone, Debug)]
-pub struct Image {
+pub(crate) struct Image {
     /// The number of starts of the server.
     pub boot: u64,
     /// Term and vote.

@@ -228,7 +228,7 @@ pub enum Answer {
 }
 
 /// Parses a client's message. An error is the answer to a malformed one, if its number can be read.
-pub fn parse(bytes: &[u8]) -> Result<ToNode, Option<ToClient>> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<ToNode, Option<ToClient>> {
     ToNode::from_json(bytes).map_err(|error| {
         let Ok(Value::Object(fields)) = serde_json::from_slice(bytes) else { return None };
         let id = fields.values().find_map(|body| body.get("id")?.as_u64())?;
@@ -238,6 +238,6 @@ pub fn parse(bytes: &[u8]) -> Result<ToNode, Option<ToClient>> {
 }
 
 /// Whether the commands change nothing.
-pub fn only_get(commands: &[Command]) -> bool {
+pub(crate) fn only_get(commands: &[Command]) -> bool {
     commands.iter().all(|command| matches!(command, Command::Get { .. }))
 }

@@ -126,7 +126,7 @@ pub enum Record {
 
 /// One node of a Zab cluster.
 #[derive(Debug)]
-pub struct Zab {
+pub(crate) struct Zab {
     flaw: Option<Flaw>,
     accepted: Epoch,
     current: Epoch,

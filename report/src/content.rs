@@ -143,7 +143,7 @@ fn model_states(verdict: &Verdict, anomaly: &Anomaly) -> Vec<ModelState> {
 }
 
 /// The most operations that are drawn individually.
-pub const DRAWN_MAX: usize = 200_000;
+pub(crate) const DRAWN_MAX: usize = 200_000;
 /// The most anomalies that are shown, unless a checker program has listed further classes.
 const ANOMALIES_MAX: usize = 8;
 /// The longest text of an operation.

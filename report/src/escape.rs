@@ -50,7 +50,7 @@ pub fn shorten(text: &str, chars_max: usize) -> String {
 }
 
 /// Escapes JSON for a `<script>` element, so that it can neither end the element nor open a comment.
-pub fn json_for_script(json: &str) -> String {
+pub(crate) fn json_for_script(json: &str) -> String {
     let mut out = String::with_capacity(json.len() + json.len() / 64);
     for c in json.chars() {
         match c {

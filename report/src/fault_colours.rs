@@ -35,7 +35,7 @@ pub fn class(kind: &str) -> String {
 
 /// The style sheet for the built-in kinds and these: for each a variable, which follows the colour scheme, and
 /// a class.
-pub fn css<'k>(recorded: impl Iterator<Item = &'k str>) -> String {
+pub(crate) fn css<'k>(recorded: impl Iterator<Item = &'k str>) -> String {
     // A name that parses has only letters, digits, `-` and `_`.
     let known: BTreeSet<FaultKind> = FaultKind::builtin().chain(recorded.flat_map(str::parse)).collect();
     let kinds = || known.iter().map(|kind| (kind.as_str(), colours(kind))).chain([("other", OTHER)]);

@@ -3,8 +3,8 @@
 use crate::escape::shorten;
 use crate::folder::Folder;
 use crate::scene::FaultInterval;
+use elenchus_core::fault::Fault;
 use elenchus_core::fault_log::{self, Noted, Span};
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -32,8 +32,9 @@ pub struct FaultRow {
 }
 
 impl FaultRow {
-    /// The row of a fault in a trial that ended at `end`. `fault` is its [`Span::spec`].
-    pub fn of(span: &Span, fault: Option<&FaultSpec>, end: Time) -> FaultRow {
+    /// The row of a fault, in a history that ends at `end`.
+    pub fn of(span: &Span, end: Time) -> FaultRow {
+        let fault = span.target.as_ref();
         let (injected, until) = span.interval(end);
         // A shutdown, an upgrade or the kill before damage disturbs the cluster long before the injection has ended.
         let has_steps = span.fault == "damage" || fault.is_some_and(elenchus_nemeses::Definition::has_steps);
@@ -41,7 +42,7 @@ impl FaultRow {
         let from = first_step.map_or(injected, |(_, time)| time);
         let affected = span.proof().map(|proof| proof.nodes.as_slice()).unwrap_or_default();
         let mut target = fault.map_or_else(String::new, elenchus_nemeses::describe);
-        if fault.is_some_and(FaultSpec::is_at_leaders) && !affected.is_empty() {
+        if fault.is_some_and(Fault::is_at_leaders) && !affected.is_empty() {
             target += &format!(": {}", Vec::from_iter(affected.iter().map(NodeId::as_str)).join(", "));
         }
         let mut proof: Vec<String> = span.proof_injected.iter().map(|proof| proof.text.clone()).collect();
@@ -70,7 +71,7 @@ impl FaultRow {
 pub fn rows(folder: &Folder) -> Vec<FaultRow> {
     let history = &folder.history;
     let end = history.latest_time();
-    let row = |span: &Span| FaultRow::of(span, span.spec(history).as_ref(), end);
+    let row = |span: &Span| FaultRow::of(span, end);
     fault_log::spans(history).iter().map(row).collect()
 }
 
@@ -130,7 +131,7 @@ fn term(note: &Noted) -> Option<&str> {
 }
 
 /// The events of the cluster.
-pub fn cluster_events(notes: &[Noted]) -> Vec<ClusterEvent> {
+pub(crate) fn cluster_events(notes: &[Noted]) -> Vec<ClusterEvent> {
     let event = |note: &Noted| ClusterEvent { time: note.time.0, kind: note.f.clone(), text: words(note) };
     // The proofs of the faults say which crash points hit, and runs have their own section.
     let is_shown = |note: &&Noted| {

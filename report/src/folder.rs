@@ -193,7 +193,7 @@ impl Header {
 }
 
 /// The path of an instance's output in a trial's directory.
-pub fn output_path(instance: &str) -> String {
+pub(crate) fn output_path(instance: &str) -> String {
     format!("{}/{instance}/output.log", file::LOGS)
 }
 

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | [`folder`] | reads a trial directory |
 //! | [`content`] | decides what the report shows |
-//! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`transactions`], [`sql`], [`log_lines`] | compute its parts |
+//! | [`operations`], `series`, `statistics`, [`faults`], `scene`, [`transactions`], [`sql`], [`log_lines`] | compute its parts |
 //! | [`page`] | renders the HTML page |
 //! | [`pictures`] | renders the PNG images |
 //! | [`timeline`] | tells the events before a violation as text |
@@ -31,10 +31,10 @@ pub mod page;
 pub mod pictures;
 mod revisions;
 pub mod scale;
-pub mod scene;
-pub mod series;
+mod scene;
+mod series;
 pub mod sql;
-pub mod statistics;
+mod statistics;
 mod story;
 pub mod timeline;
 pub mod transactions;

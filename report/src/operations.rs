@@ -179,7 +179,7 @@ impl Operations {
     }
 
     /// Gives the operation that was invoked at this position of the log, if there is one, at least this role.
-    pub fn raise_role(&mut self, call: Index, role: Role) {
+    pub(crate) fn raise_role(&mut self, call: Index, role: Role) {
         let history = &self.history;
         let is_event = (call as usize) < history.len();
         if is_event && history.kind(call) == Kind::Invoke && !history.process(call).is_nemesis() {
@@ -297,7 +297,7 @@ fn error_text(error: &Value, chars_max: usize) -> String {
 }
 
 /// A value as text, strings without quotes, in at most `chars_max` characters.
-pub fn value_text(value: &Value, chars_max: usize) -> String {
+pub(crate) fn value_text(value: &Value, chars_max: usize) -> String {
     if let Value::Str(text) = value {
         return shorten(text, chars_max);
     }

@@ -2,7 +2,7 @@
 
 /// A linear axis that begins at zero.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Linear {
+pub(crate) struct Linear {
     /// The largest value shown.
     pub max: f64,
     /// The distance between two ticks.
@@ -37,7 +37,7 @@ impl Linear {
 
 /// A logarithmic axis of durations, from one power of ten to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Decades {
+pub(crate) struct Decades {
     /// The exponent of the lower end, in nanoseconds: 3 is a microsecond.
     pub low: i32,
     /// The exponent of the upper end.
@@ -76,7 +76,7 @@ impl Decades {
 }
 
 /// The smallest number of the form 1, 2 or 5 times a power of ten that is not less than `least`.
-pub fn round_up(least: f64) -> f64 {
+pub(crate) fn round_up(least: f64) -> f64 {
     if !(least.is_finite() && least > 0.0) {
         return 1.0;
     }
@@ -87,7 +87,7 @@ pub fn round_up(least: f64) -> f64 {
 }
 
 /// Nanoseconds in a suitable unit: `870 ns`, `1.24 ms`, `12 s`.
-pub fn duration(nanos: u64) -> String {
+pub(crate) fn duration(nanos: u64) -> String {
     let (unit, name) = match nanos {
         0..1_000 => (1.0, "ns"),
         1_000..1_000_000 => (1e3, "µs"),
@@ -136,7 +136,7 @@ pub fn counted(n: u64, noun: &str) -> String {
 }
 
 /// A count with a noun that has an irregular plural: `1 process`, `2 processes`.
-pub fn counted_as(n: u64, one: &str, many: &str) -> String {
+pub(crate) fn counted_as(n: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(n), if n == 1 { one } else { many })
 }
 

@@ -147,7 +147,7 @@ impl Scene {
     }
 
     /// The same layout with at least this width: everything right of the names is stretched.
-    pub fn widened(&self, width: f64) -> Scene {
+    pub(crate) fn widened(&self, width: f64) -> Scene {
         let factor = ((width - self.left) / (self.width - self.left).max(1.0)).clamp(1.0, 2.5);
         let mut scene = self.clone();
         let stretch = |x: &mut f64| *x = self.left + (*x - self.left) * factor;

@@ -114,13 +114,6 @@ impl Series {
     }
 }
 
-/// The `q`-quantile of the sorted values (nearest rank); zero if there are no values.
-// Part of the released API. Reports use `quantiles`, which needs no sorted values.
-pub fn quantile(sorted: &[u64], q: f64) -> u64 {
-    let rank = (q * sorted.len() as f64).ceil() as usize;
-    sorted.get(rank.clamp(1, sorted.len().max(1)) - 1).copied().unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,9 +136,6 @@ mod tests {
     #[test]
     fn a_quantile_is_one_of_the_values() {
         let values: Vec<u64> = (1..=100).collect();
-        assert_eq!(QUANTILES.map(|q| quantile(&values, q)), [50, 95, 99, 100]);
-        assert_eq!(quantile(&[7], 0.5), 7);
-        assert_eq!(quantile(&[], 0.5), 0);
         assert_eq!(quantiles(&mut values.clone(), QUANTILES), Some([50, 95, 99, 100]));
         assert_eq!(quantiles(&mut [7], QUANTILES), Some([7; 4]));
         assert_eq!(quantiles(&mut [], QUANTILES), None);

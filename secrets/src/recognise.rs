@@ -80,6 +80,9 @@ static LIST: LazyLock<Vec<Regex>> =
 static ITEM: LazyLock<Vec<Regex>> =
     LazyLock::new(|| compile(&[r#"(?:^|,)[ \t\r\n]*(?:"([^"]+)"|'([^']+)')"#]));
 
+/// The call of a call fault, as `--set` has it. Its name has no values, although it may have `password = ?`.
+static CALL: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[r#"[{,] *call *= *"((?:[^"\\]|\\.)*)""#]));
+
 /// The recognised secrets in settings.
 pub(super) fn all_in(settings: &Value) -> Vec<String> {
     let mut found = Vec::new();
@@ -93,6 +96,8 @@ pub(super) fn all_in(settings: &Value) -> Vec<String> {
 /// Replaces each recognised secret in the value of a key with its `mark`.
 pub(super) fn replace(key: &str, value: &mut Value, mark: &mut dyn FnMut(&str) -> String) {
     match value {
+        // See `CALL`.
+        Value::Array(_) if key == "call-faults" => {}
         Value::Object(entries) => entries.iter_mut().for_each(|(key, item)| replace(key, item, mark)),
         // A flag and its value are two words of a command.
         Value::Array(items) if items.iter().all(Value::is_string) => {
@@ -184,13 +189,18 @@ pub(super) fn find_in_setting(text: &str) -> Vec<Range<usize>> {
     ranges.extend(find_below_keys(text));
     ranges.extend(find_in_lists(text));
     ranges.order_by_key(|range| range.start);
+    let calls = if text.contains("call-faults") { find(&CALL, text) } else { Vec::new() };
     ranges.retain(|range| {
         let value = &text[range.clone()];
         // A variable or a placeholder only refers to the secret.
         let is_reference = value.starts_with(['$', '{']);
         let begins_list = value == "[";
+        // pytest names a test `TestPassword::test_reset`.
+        let is_in_path = value.starts_with(':') && text[..range.start].ends_with(':');
         !is_reference
             && !begins_list
+            && !is_in_path
+            && !calls.iter().any(|call| call.contains(&range.start))
             && !BLOCK_STARTS.contains(&value)
             && !is_harmless(&text[..range.start], value)
     });

@@ -34,6 +34,17 @@ fn a_secret_is_hidden_in_every_spelling() {
 }
 
 #[test]
+fn the_names_of_calls_and_tests_have_no_secrets() {
+    let call = "UPDATE users SET hashed_password=?::VARCHAR";
+    let test = "test_users.py::TestPassword::test_reset";
+    let flag = format!(r#"application.call-faults=[{{action="reset",call="{call}",test="{test}"}}]"#);
+    let plan = json!({ "call-faults": [{ "call": call }], "tests": [test], "again": ["--set", flag] });
+    assert!(of(plan).is_empty());
+    let command = format!("--set '{flag}' -- env PASSWORD=zebra4711 pytest");
+    assert_eq!(hide_recognised(&command), command.replace("zebra4711", MARK));
+}
+
+#[test]
 fn base64_is_hidden_whatever_comes_before_the_secret() {
     let secrets = of(json!({ "password": "zebra~~~???1" }));
     for user in ["", "a:", "ab:", "abc:"] {

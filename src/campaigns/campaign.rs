@@ -1,16 +1,18 @@
 //! The trials of a campaign (workloads × nemeses × seeds), and the results of earlier runs.
 
+use super::examine::{Examined, Trial};
 use super::identity::{Subject, has_newer_program};
-use super::scheduler::Trials;
+use super::recorder::{Printer, Recorder};
+use super::scheduler::{Method, Series};
 use crate::files::{Store, is_trial};
 use crate::plan::planner::swarm::DEPTH;
 use crate::plan::{CampaignPlan, TrialSpec};
+use crate::run::sharing::Parallelism;
 use crate::settings::{Campaign, Faults};
 use crate::store::heal;
-use crate::store::results::{self, Ending, Head, Identity, RESULTS, Results, Rows, Search, Shard};
-use crate::store::search::CoverageLog;
-use crate::store::search::coverage_log::COVERAGE;
+use crate::store::results::{self, Ending, Head, Identity, RESULTS, Row, Rows, Search, Shard};
 use elenchus_secrets as secrets;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -96,7 +98,9 @@ pub fn directory(
     let mut reason = None;
     for run in earlier.into_iter().rev() {
         let (found, rows) = results::read(&run).map_err(|error| error.to_string())?;
-        let done = rows.values().filter(|row| row.end != Ending::Broken).count();
+        // A hunt that has spent its budget is finished, whatever it had no time to confirm.
+        let is_done = |row: &&Row| !row.is_provisional() || row.is_unconfirmed && head.budget.is_some();
+        let done = rows.values().filter(is_done).count();
         let is_finished = done >= head.planned(shard, &rows);
         let doubt = if is_finished && !must_resume { subject.unseen } else { None };
         let is_outdated = !must_resume && has_newer_application(subject, &run);
@@ -152,54 +156,80 @@ fn last_result(run: &Path) -> SystemTime {
 }
 
 /// The trials of a campaign or a shard that have no result yet.
-pub struct Todo<'a>(std::vec::IntoIter<(usize, &'a TrialSpec)>);
-
-impl<'a> Todo<'a> {
-    /// `trials` are those of all shards.
-    pub fn new(trials: &'a [TrialSpec], shard: Shard, rows: &Rows) -> Todo<'a> {
-        let left =
-            trials.iter().enumerate().filter(|(trial, _)| shard.has(*trial) && !rows.contains_key(trial));
-        Todo(Vec::from_iter(left).into_iter())
-    }
-
-    pub fn count(&self) -> usize {
-        self.0.len()
-    }
+///
+/// Simulated trials are recorded in their order, so that the files are the same with any number of jobs. A live trial
+/// cannot be repeated exactly, so it is recorded as soon as it ends.
+pub struct Todo<'a, 'r> {
+    left: std::vec::IntoIter<(usize, &'a TrialSpec)>,
+    recorder: &'a mut Recorder<'r>,
+    printer: &'a dyn Printer,
+    /// Whether the first trial that is not valid is the last.
+    stops_at_first: bool,
+    has_stopped: bool,
+    /// The simulated trials that have started and are not recorded, each with its result once it has one.
+    unrecorded: BTreeMap<usize, Option<Row>>,
 }
 
-impl Trials for Todo<'_> {
-    fn next(&mut self, _: &Rows) -> Result<Option<(usize, TrialSpec)>, String> {
-        Ok(self.0.next().map(|(trial, plan)| (trial, plan.clone())))
-    }
+/// Those of the `trials` of all shards that this one has yet to run.
+pub fn left<'a>(trials: &'a [TrialSpec], shard: Shard, rows: &Rows) -> Vec<(usize, &'a TrialSpec)> {
+    trials.iter().enumerate().filter(|(trial, _)| shard.has(*trial) && !rows.contains_key(trial)).collect()
 }
 
-/// A campaign that is ready to start or to resume.
-pub struct Pending<'a> {
-    pub(super) folder: &'a Path,
-    pub(super) is_simulated: bool,
-    /// The results, with those of earlier runs.
-    pub results: Results,
-    /// The states that simulated trials reached.
-    pub coverage_log: Option<CoverageLog>,
-}
-
-impl<'a> Pending<'a> {
-    /// Reads the results of earlier runs from `folder`, or creates it.
-    pub fn open(folder: &'a Path, first: &TrialSpec, head: &Head) -> Result<Pending<'a>, String> {
-        let closed = folder.parent().map_or(Ok(()), elenchus_host::directory::create_closed);
-        closed
-            .and_then(|()| fs::create_dir_all(folder))
-            .map_err(|e| format!("cannot create {}: {e}", folder.display()))?;
-        let mut results = Results::open(folder, head).map_err(|error| error.to_string())?;
-        // What broke them, such as a full disk, may have been fixed. A hunt may have no time to retry them.
-        if head.budget.is_none() || head.planned(Shard::WHOLE, &results.rows) > results.rows.len() {
-            results.rows.retain(|_, row| row.end != Ending::Broken);
+impl<'a, 'r> Todo<'a, 'r> {
+    pub fn new(
+        left: Vec<(usize, &'a TrialSpec)>,
+        recorder: &'a mut Recorder<'r>,
+        printer: &'a dyn Printer,
+        stops_at_first: bool,
+    ) -> Todo<'a, 'r> {
+        Todo {
+            left: left.into_iter(),
+            recorder,
+            printer,
+            stops_at_first,
+            has_stopped: false,
+            unrecorded: BTreeMap::new(),
         }
-        let is_simulated = first.testbed().can().virtual_time;
-        let coverage_log = is_simulated
-            .then(|| CoverageLog::open(folder, |trial| results.rows.contains_key(&trial)))
-            .transpose()
-            .map_err(|error| format!("{}/{COVERAGE}: {error}", folder.display()))?;
-        Ok(Pending { folder, is_simulated, results, coverage_log })
+    }
+
+    fn add(&mut self, row: Row) -> Result<(), String> {
+        self.has_stopped |= self.stops_at_first && row.end != Ending::Valid;
+        self.recorder.add(row, self.printer)
+    }
+}
+
+impl Series for Todo<'_, '_> {
+    type Purpose = ();
+
+    fn next(&mut self, _: Parallelism) -> Result<Option<(Trial, ())>, String> {
+        if self.has_stopped {
+            return Ok(None);
+        }
+        let Some((number, plan)) = self.left.next() else { return Ok(None) };
+        if plan.testbed().can().virtual_time {
+            self.unrecorded.insert(number, None);
+        }
+        Ok(Some((self.recorder.trial(number, plan.clone()), ())))
+    }
+
+    fn doubt(&self, (): &(), examined: &Examined) -> Option<Method> {
+        Method::against_neighbours(examined, self.recorder.rows().values())
+    }
+
+    fn record(&mut self, (): (), Examined { row, .. }: Examined) -> Result<(), String> {
+        let Some(place) = self.unrecorded.get_mut(&row.trial) else { return self.add(row) };
+        *place = Some(row);
+        while !self.has_stopped
+            && let Some(mut first) = self.unrecorded.first_entry()
+            && let Some(row) = first.get_mut().take()
+        {
+            first.remove();
+            self.add(row)?;
+        }
+        Ok(())
+    }
+
+    fn show(&self, running: usize) {
+        self.printer.tick(self.recorder.rows(), running);
     }
 }

@@ -4,37 +4,20 @@ use crate::check::signature;
 use crate::settings::about::{About, Expect, Variant};
 use crate::settings::containers::OWN_SETTINGS;
 use crate::settings::versions::{Versions, version_in};
+use crate::store::results::{Ending, Row};
 use elenchus_core::figure;
 use elenchus_core::verdict::Anomaly;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// How one trial ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Seen {
-    Valid,
-    /// With each checker that found a violation, and the classes of its anomalies.
-    Invalid(Vec<(String, BTreeSet<String>)>),
-    Unknown(String),
-    Broken(String),
-}
+/// Each checker that found a violation, with the classes of its anomalies.
+pub(crate) type Violations = Vec<(String, BTreeSet<String>)>;
 
-impl Seen {
-    /// The violations among these verdicts, by the names that the variant has for them.
-    pub fn invalid(verdicts: &[Verdict], variant: &Variant) -> Seen {
-        let invalid = verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
-        Seen::Invalid(invalid.map(|verdict| (verdict.checker.clone(), names(verdict, variant))).collect())
-    }
-
-    pub fn word(&self) -> &'static str {
-        match self {
-            Seen::Valid => "valid",
-            Seen::Invalid(_) => "invalid",
-            Seen::Unknown(_) => "unknown",
-            Seen::Broken(_) => "broken",
-        }
-    }
+/// The violations among these verdicts, by the names that the variant has for them.
+pub(crate) fn violations(verdicts: &[Verdict], variant: &Variant) -> Violations {
+    let invalid = verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
+    invalid.map(|verdict| (verdict.checker.clone(), names(verdict, variant))).collect()
 }
 
 /// A name for each violation of a verdict. A variant may name one by its class, or by a part of its signature.
@@ -123,17 +106,17 @@ impl Conditions<'_> {
     }
 }
 
-/// The outcome of a variant with these trials, and its reason.
+/// The outcome of a variant with these trials, and its reason. The `violations` are those of the last.
 pub(crate) fn compare(
     variant: &Variant,
     expect: Expect,
-    trials: &[Seen],
+    (trials, violations): (&[Row], &Violations),
     conditions: &Conditions<'_>,
 ) -> (Outcome, String) {
     let changed = conditions.changed.join(", ");
-    let (outcome, why) = match trials.last() {
-        Some(Seen::Invalid(violations)) => with_violations(variant, expect, violations, conditions),
-        _ => without_violation(variant, expect, trials, conditions),
+    let (outcome, why) = match &violations[..] {
+        [] => without_violation(variant, expect, trials, conditions),
+        _ => with_violations(variant, expect, violations, conditions),
     };
     let settings =
         Vec::from_iter(conditions.not_run.iter().filter(|it| it.starts_with(OWN_SETTINGS)).cloned());
@@ -143,7 +126,7 @@ pub(crate) fn compare(
             (Outcome::Unknown, format!("{why}, but without {}", settings.join("; and without ")))
         }
         _ if changed.is_empty() => (outcome, why),
-        Outcome::NotAsDocumented if matches!(trials.last(), Some(Seen::Invalid(_))) => {
+        Outcome::NotAsDocumented if !violations.is_empty() => {
             (outcome, format!("{why} (with your {changed})"))
         }
         Outcome::NotSeen | Outcome::NotAsDocumented => (
@@ -200,34 +183,37 @@ fn with_violations(
 fn without_violation(
     variant: &Variant,
     expect: Expect,
-    trials: &[Seen],
+    trials: &[Row],
     conditions: &Conditions<'_>,
 ) -> (Outcome, String) {
     let not_run = conditions.not_run;
     // A trial without a verdict could have been the one with the anomaly.
-    let trouble = |is_broken: bool| {
-        trials.iter().find_map(|seen| match seen {
-            Seen::Broken(why) if is_broken => Some((Outcome::Broken, why.clone())),
-            Seen::Unknown(why) if !is_broken => Some((Outcome::Unknown, why.clone())),
-            _ => None,
-        })
+    let trouble = |end, outcome| {
+        trials.iter().find(|row| row.end == end).map(|row| (outcome, row.account().to_owned()))
     };
-    trouble(true).or_else(|| trouble(false)).unwrap_or_else(|| match expect {
-        _ if !not_run.is_empty() => {
-            (Outcome::NotRun, format!("valid without {}", not_run.join("; and without ")))
-        }
-        _ if variant.known_bug.is_some() && conditions.has_bug(variant) != Ok(false) => {
-            (Outcome::NotSeen, String::new())
-        }
-        Expect::Valid => (Outcome::AsDocumented, String::new()),
-        Expect::Invalid if variant.trials() > 1 => (Outcome::NotSeen, String::new()),
-        Expect::Invalid => (Outcome::NotAsDocumented, "no violation was found".into()),
-    })
+    trouble(Ending::Broken, Outcome::Broken)
+        .or_else(|| trouble(Ending::Unknown, Outcome::Unknown))
+        .unwrap_or_else(|| match expect {
+            _ if !not_run.is_empty() => {
+                (Outcome::NotRun, format!("valid without {}", not_run.join("; and without ")))
+            }
+            _ if variant.known_bug.is_some() && conditions.has_bug(variant) != Ok(false) => {
+                (Outcome::NotSeen, String::new())
+            }
+            Expect::Valid => (Outcome::AsDocumented, String::new()),
+            Expect::Invalid if variant.trials() > 1 => (Outcome::NotSeen, String::new()),
+            Expect::Invalid => (Outcome::NotAsDocumented, "no violation was found".into()),
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A trial's result, with its violations.
+    type Seen = (Ending, Violations);
+
+    const VALID: Seen = (Ending::Valid, Vec::new());
 
     /// Violations, each as `CHECKER/CLASS/CLASS…`.
     fn invalid(violations: &[&str]) -> Seen {
@@ -235,12 +221,22 @@ mod tests {
             let mut names = text.split('/').map(str::to_owned);
             (names.next().unwrap(), names.collect())
         };
-        Seen::Invalid(violations.iter().map(split).collect())
+        (Ending::Invalid, violations.iter().map(split).collect())
+    }
+
+    fn outcome_of(
+        variant: &Variant,
+        expect: Expect,
+        trials: &[Seen],
+        conditions: &Conditions<'_>,
+    ) -> Outcome {
+        let rows = Vec::from_iter(trials.iter().map(|(end, _)| Row::example(*end, &[])));
+        compare(variant, expect, (&rows, &trials[trials.len() - 1].1), conditions).0
     }
 
     fn outcome(keys: &str, seen: Seen, conditions: &Conditions<'_>) -> Outcome {
         let variant: Variant = toml::from_str(keys).unwrap();
-        compare(&variant, variant.expect.unwrap(), &[seen], conditions).0
+        outcome_of(&variant, variant.expect.unwrap(), &[seen], conditions)
     }
 
     #[test]
@@ -296,36 +292,37 @@ mod tests {
     fn an_absent_anomaly_says_nothing_under_another_load() {
         let conditions = Conditions { changed: &["`rate`".into()], ..Conditions::default() };
         for keys in ["expect = 'invalid'", "expect = 'invalid'\ntrials = 3"] {
-            assert_eq!(outcome(keys, Seen::Valid, &conditions), Outcome::Unknown);
+            assert_eq!(outcome(keys, VALID, &conditions), Outcome::Unknown);
         }
     }
 
     #[test]
     fn only_the_documented_verdict_is_an_agreement() {
         let stale = || invalid(&["linearizable/stale-read"]);
-        let (unknown, broken) = (|| Seen::Unknown("slow".into()), || Seen::Broken("no port".into()));
+        let unknown = || (Ending::Unknown, Vec::new());
+        let broken = || (Ending::Broken, Vec::new());
         for (keys, trials, outcome) in [
-            ("expect = 'valid'", vec![Seen::Valid], Outcome::AsDocumented),
+            ("expect = 'valid'", vec![VALID], Outcome::AsDocumented),
             ("expect = 'valid'", vec![stale()], Outcome::NotAsDocumented),
-            ("expect = 'valid'\ntrials = 2", vec![unknown(), Seen::Valid], Outcome::Unknown),
+            ("expect = 'valid'\ntrials = 2", vec![unknown(), VALID], Outcome::Unknown),
             ("expect = 'valid'\nknown-bug = 'b'\nanomaly = 'stale-read'", vec![stale()], Outcome::KnownBug),
             ("expect = 'valid'\nknown-bug = 'b'\nanomaly = 'other'", vec![stale()], Outcome::NotAsDocumented),
-            ("expect = 'invalid'", vec![Seen::Valid], Outcome::NotAsDocumented),
+            ("expect = 'invalid'", vec![VALID], Outcome::NotAsDocumented),
             ("expect = 'invalid'\nanomaly = 'linearizable'", vec![stale()], Outcome::AsDocumented),
             ("expect = 'invalid'\nanomaly = ['lost-write']", vec![stale()], Outcome::NotAsDocumented),
-            ("expect = 'invalid'\ntrials = 2", vec![Seen::Valid, Seen::Valid], Outcome::NotSeen),
+            ("expect = 'invalid'\ntrials = 2", vec![VALID, VALID], Outcome::NotSeen),
             ("expect = 'invalid'\ntrials = 2", vec![broken(), stale()], Outcome::AsDocumented),
-            ("expect = 'invalid'\ntrials = 3", vec![unknown(), broken(), Seen::Valid], Outcome::Broken),
+            ("expect = 'invalid'\ntrials = 3", vec![unknown(), broken(), VALID], Outcome::Broken),
         ] {
             let variant: Variant = toml::from_str(keys).unwrap();
             assert_eq!(
-                compare(&variant, variant.expect.unwrap(), &trials, &Conditions::default()).0,
+                outcome_of(&variant, variant.expect.unwrap(), &trials, &Conditions::default()),
                 outcome,
                 "{keys}: {trials:?}"
             );
-            if trials == [Seen::Valid] {
+            if trials == [VALID] {
                 let conditions = Conditions { not_run: &["faults".into()], ..Conditions::default() };
-                assert_eq!(compare(&variant, Expect::Valid, &trials, &conditions).0, Outcome::NotRun);
+                assert_eq!(outcome_of(&variant, Expect::Valid, &trials, &conditions), Outcome::NotRun);
             }
         }
     }

@@ -1,60 +1,83 @@
-//! Runs the experiments of one investigation without a hunt around them, as `shrink` does.
+//! The experiments of an investigation as trials, and the series of them that `shrink` runs.
 
-use super::load::Load;
-use super::scheduler::{LIVE_MIN, Stop, TICK};
-use crate::check::judge::Judge;
+use super::examine::{Examined, Keep, Kept, Neighbours, Purpose, Trial};
+use super::scheduler::Series;
 use crate::registry::Registry;
-use crate::reproduce::shrink::live::Investigation;
+use crate::reproduce::shrink::live::{Experiment, Finished, Investigation};
 use crate::run::sharing::Parallelism;
+use crate::store::results::Ending;
 use crate::terminal;
-use elenchus_host::signals::EndSignals;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::mpsc::channel;
+use std::time::Duration;
 
-/// Calls `on_run` with a line about each. It must be called before any thread is started.
-pub(crate) fn run(
+impl Purpose for Experiment {
+    fn checked(&mut self, examined: &Examined) -> Kept {
+        match &examined.verdicts {
+            _ if examined.is_interrupted => Kept::Nothing,
+            Ok(verdicts) if self.is_example(verdicts) => Kept::Report,
+            _ if examined.row.end == Ending::Broken => Kept::Everything,
+            // Its logs have yet to be read.
+            _ => Kept::Files,
+        }
+    }
+
+    fn comes_in_groups(&self) -> bool {
+        true
+    }
+}
+
+/// The experiment to start now, if so many can run at once. `on_run` gets a line about each that cannot be planned.
+pub(super) fn next(
     registry: &Registry,
     investigation: &mut Investigation,
-    mut parallelism: Parallelism,
-    on_run: impl Fn(&str),
-) -> Result<Option<Stop>, String> {
-    let signals = EndSignals::take(true).map_err(|error| format!("cannot handle signals: {error}"))?;
-    terminal::set_shared(parallelism.jobs_max() > 1);
-    let (done, ended) = channel();
-    let mut load = Load::new();
-    let mut running = 0;
-    std::thread::scope(|scope| {
-        loop {
-            let left = investigation.time_left().as_secs();
-            terminal::set_status_prefix(format!("{}:{:02} left ", left / 60, left % 60));
-            while !signals.received()
-                && running < parallelism.jobs()
-                && (running < LIVE_MIN || load.has_room_for_experiment())
-                && let Some(experiment) = investigation.next(parallelism.jobs())
-            {
-                let mut watch = parallelism.watch();
-                let done = done.clone();
-                running += 1;
-                load.note_start();
-                scope.spawn(move || {
-                    let run = || experiment.run(registry, &mut Judge::default(), &mut watch);
-                    let finished = catch_unwind(AssertUnwindSafe(run));
-                    let _ = done.send((finished, watch));
-                });
+    jobs: usize,
+    on_run: &dyn Fn(&str),
+) -> Option<(Trial, Experiment)> {
+    loop {
+        let experiment = investigation.next(jobs)?;
+        match experiment.plan(registry) {
+            Ok(plan) => {
+                return Some((Trial::new(plan, experiment.directory.clone(), Keep::Nothing), experiment));
             }
-            if running == 0 {
-                break;
-            }
-            let Ok((finished, watch)) = ended.recv_timeout(TICK) else { continue };
-            let mut finished = finished.unwrap_or_else(|panic| resume_unwind(panic));
-            running -= 1;
-            if parallelism.learn(&watch) || signals.received() {
-                finished.discard();
-            }
-            investigation.record(finished).inspect(|line| on_run(line));
-        }
-    });
-    terminal::set_status_prefix(String::new());
-    let failure = investigation.failure.clone().map(Stop::Failed);
-    Ok(failure.or(signals.received().then_some(Stop::Interrupted)))
+            Err(why) => investigation
+                .record(experiment.finish(Err(why), None, Duration::ZERO))
+                .inspect(|line| on_run(line)),
+        };
+    }
+}
+
+/// What an experiment has shown. It shows nothing if it was interrupted, or may have shared a file with another.
+pub(super) fn finish(experiment: Experiment, examined: Examined) -> Finished {
+    let Examined { row, verdicts, failure, is_interrupted, neighbours, .. } = examined;
+    let mut finished = experiment.finish(verdicts, failure, Duration::from_millis(row.ms));
+    if is_interrupted || neighbours == Neighbours::Sharing {
+        finished.discard();
+    }
+    finished
+}
+
+/// One investigation without a hunt around it.
+pub(crate) struct Experiments<'a> {
+    pub registry: &'a Registry,
+    pub investigation: &'a mut Investigation,
+    /// Gets a line about each run.
+    pub on_run: &'a dyn Fn(&str),
+}
+
+impl Series for Experiments<'_> {
+    type Purpose = Experiment;
+
+    fn next(&mut self, parallelism: Parallelism) -> Result<Option<(Trial, Experiment)>, String> {
+        self.show(0);
+        Ok(next(self.registry, self.investigation, parallelism.jobs(), self.on_run))
+    }
+
+    fn record(&mut self, experiment: Experiment, examined: Examined) -> Result<(), String> {
+        self.investigation.record(finish(experiment, examined)).inspect(|line| (self.on_run)(line));
+        Ok(())
+    }
+
+    fn show(&self, _running: usize) {
+        let left = self.investigation.time_left().as_secs();
+        terminal::set_status_prefix(format!("{}:{:02} left ", left / 60, left % 60));
+    }
 }

@@ -1,19 +1,23 @@
-//! Runs and checks series of trials: a campaign, a hunt, or the gallery of bugs.
-//!
-//! [`crate::run`] runs each single trial. Results go to the caller, who prints them.
+//! Runs and checks trials, for every command. Results go to the caller, who prints them.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `examine` | runs and checks one of many trials, and summarises it as a row of results |
-//! | `campaign` | lists the trials of a campaign, and finds out which of them are left to run |
-//! | `hunt` | draws the settings of each trial, until its time is spent |
-//! | `identity` | checksums of what a campaign tests |
-//! | `scheduler` | runs the trials on several threads, and records their results |
-//! | `experiments` | does the same for the runs of `shrink` |
-//! | `load`, `stall` | whether another live trial may start; confirms what their load may have caused |
+//! | `examine`, `row` | runs and checks one trial; summarises it as a row of results |
+//! | `scheduler` | decides when trials start and stop, and confirms doubtful results |
+//! | `recorder`, `identity` | the results of a campaign or a hunt; checksums of what it tests |
 //! | `bundle` | packs a finding into an archive for the vendor |
-//! | `gallery` | searches for each known bug of a protocol |
 //! | `expected` | compares the verdicts of a variant with the documented one |
+//!
+//! Each of these is a [`scheduler::Series`], which says which trial comes next:
+//!
+//! | module | its trials |
+//! |---|---|
+//! | `sequence` | those of `test`, one after the other |
+//! | `campaign` | the workloads, nemeses and seeds that are left to run |
+//! | `hunt` | each draws its settings, or has a fault at one call |
+//! | `experiments` | the runs of `shrink` |
+//! | `retest` | as many as show that a bug is fixed |
+//! | `gallery` | those that search for each known bug of a protocol |
 
 pub(crate) mod bundle;
 pub(crate) mod campaign;
@@ -23,6 +27,8 @@ pub(crate) mod experiments;
 pub(crate) mod gallery;
 pub(crate) mod hunt;
 pub(crate) mod identity;
-mod load;
+pub(crate) mod recorder;
+pub(crate) mod retest;
+mod row;
 pub(crate) mod scheduler;
-mod stall;
+pub(crate) mod sequence;

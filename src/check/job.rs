@@ -105,7 +105,7 @@ pub struct Earlier {
 
 impl Job {
     /// Whether the user said how the history is to be checked.
-    pub fn names_a_model(&self) -> bool {
+    pub(crate) fn names_a_model(&self) -> bool {
         let Job { model, conditions, initial, nil_reads, failed_cas, keys, tuples, .. } = self;
         let has_options =
             nil_reads.is_some() || failed_cas.is_some() || tuples.is_some() || self.negative_balances;

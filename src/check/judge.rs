@@ -1,6 +1,7 @@
 //! Checks trial directories in a child process, and writes their `verdicts.json`.
 
-use super::checks::{audit, programs};
+use super::checks::programs;
+use super::confirmation::Confirmation;
 use super::job::Job;
 use super::outline::Outline;
 use super::process::watchdog::{Answer, Outcome, Watchdog};
@@ -14,6 +15,7 @@ use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::Verdict;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 /// Checks the directories of trials, one after the other, in the same child process.
 #[derive(Default)]
@@ -24,6 +26,11 @@ pub struct Judge {
 }
 
 impl Judge {
+    /// A judge that cuts off any check at this moment, as its time limit would.
+    pub fn until(end: Option<Instant>) -> Judge {
+        Judge { watchdog: Watchdog::until(end), uncompressed: Vec::new() }
+    }
+
     /// Begins to check a live trial that is about to run in this directory.
     pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
         // A simulation keeps a processor busy, and may write its history twice.
@@ -55,6 +62,23 @@ impl Judge {
         let is_built = self.watchdog.report().is_some_and(|page| page.starts_with(folder));
         if is_built { Ok(()) } else { report::build(folder).map(drop) }
     }
+}
+
+/// Stores what further runs of a trial have shown, and brings its verdicts and its report up to date.
+pub(crate) fn add_confirmation(
+    folder: &Path,
+    verdicts: &mut Verdicts,
+    confirmation: Confirmation,
+) -> Result<(), String> {
+    confirmation.write(folder).map_err(|error| error.to_string())?;
+    let mut confirmed = verdicts.verdicts.clone();
+    conclude::confirm(confirmation, &mut confirmed);
+    if confirmed == verdicts.verdicts {
+        return Ok(());
+    }
+    *verdicts = Verdicts::of(confirmed);
+    verdicts::keep(folder, verdicts).map_err(|error| error.to_string())?;
+    report::build(folder).map(drop).map_err(|error| error.to_string())
 }
 
 fn job_of(folder: &Path, plan: &TrialSpec) -> Job {
@@ -121,5 +145,5 @@ pub(crate) fn with_down_nodes(
     stored: Vec<Verdict>,
 ) -> Result<Vec<Verdict>, ReadError> {
     let trial = RecordedTrial::read(directory, plan, Some(Outline::of(history, plan)), plan.check_timeout.0)?;
-    Ok(conclude::with_check(audit::failures, &trial, stored))
+    Ok(conclude::with_node_failures(&trial, stored))
 }

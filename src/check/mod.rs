@@ -11,18 +11,19 @@
 //! | `checks` | check the logs and the other records, and run the campaign's checker programs |
 //! | `excuses` | find reasons not to blame the system |
 //! | `remarks` | name what Elenchus had done before a violation |
+//! | `confirmation` | what further runs of a trial have shown |
 //! | `conclude` | combines all of these; no other module changes a verdict |
 //! | `signature` | names each violation, and says whether the campaign accepts it |
 //! | [`verdicts`] | reads the plan, and writes `verdicts.json` |
 //! | `nodes` | finds the nodes of the operations in a counterexample |
-//! | [`trace`], `growing_traces` | check consensus traces |
+//! | `trace`, `growing_traces` | check consensus traces |
 //! | `batch` | checks the histories and trial directories of one `elenchus check` |
 //! | `recorded` | reads a history without a plan, and chooses its model |
 //! | `symptom`, `log_kinds` | which violations can have one cause; the kinds of line that nodes have logged |
 //! | `agreement` | compares the results with the expected ones |
 //! | `dot_file` | writes dependency cycles for `--dot` |
 //! | [`extra_models`] | lets tests add models |
-//! | [`report`] | writes the HTML and PNG report |
+//! | `report` | writes the HTML and PNG report |
 //! | `job` | the requests to the child process, and its messages |
 //! | `process` | runs and supervises the child process |
 
@@ -30,6 +31,7 @@ pub(crate) mod agreement;
 pub(crate) mod batch;
 pub(crate) mod checks;
 mod conclude;
+pub(crate) mod confirmation;
 pub(crate) mod dot_file;
 mod excuses;
 pub mod extra_models;
@@ -44,9 +46,9 @@ mod outline;
 pub(crate) mod process;
 pub(crate) mod recorded;
 mod remarks;
-pub mod report;
+pub(crate) mod report;
 pub(crate) mod signature;
 pub(crate) mod symptom;
-pub mod trace;
+pub(crate) mod trace;
 mod trial;
 pub mod verdicts;

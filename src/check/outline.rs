@@ -7,7 +7,6 @@ use super::excuses::client::{self, Mistake};
 use super::excuses::shortage::{self, Shortage};
 use crate::plan::TrialSpec;
 use elenchus_core::fault_log::{self, Noted, Span};
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::history::History;
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
@@ -17,7 +16,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Outline {
     pub notes: Vec<Noted>,
-    pub faults: Vec<InjectedFault>,
+    pub faults: Vec<Span>,
     /// The time of the first event, if there is one.
     pub began: Option<Time>,
     pub ended: Time,
@@ -29,13 +28,6 @@ pub struct Outline {
     pub shortages: Vec<Shortage>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-pub struct InjectedFault {
-    pub span: Span,
-    /// What was requested, unless the history lacks that.
-    pub spec: Option<FaultSpec>,
-}
-
 impl Outline {
     pub fn of(history: &History, plan: &TrialSpec) -> Outline {
         let notes = fault_log::notes(history);
@@ -45,10 +37,10 @@ impl Outline {
         let client_mistake = if is_live { client::mistake(history, &notes, &spans) } else { None };
         let shortages = if is_live { shortage::in_errors(history) } else { Vec::new() };
         let mut failed = history.errors().map(|(index, _)| history.event_without_value(index));
-        let with_spec = |span: Span| InjectedFault { spec: span.spec(history), span };
+
         Outline {
             notes,
-            faults: spans.into_iter().map(with_spec).collect(),
+            faults: spans,
             began: history.events().next().map(|first| first.time),
             ended: history.latest_time(),
             first_error: failed.find(|event| !event.is_refusal()).map(|event| event.time),
@@ -63,6 +55,6 @@ impl Outline {
     }
 
     pub fn spans(&self) -> impl Iterator<Item = &Span> {
-        self.faults.iter().map(|fault| &fault.span)
+        self.faults.iter()
     }
 }

@@ -2,6 +2,7 @@
 
 use super::checks::audit::{ASSERTIONS, DATA_CHECK, MEMBERS, REPLICAS, RESTART};
 use elenchus_checkers::{convergence, durability, linearizability, progress, recovery, set_full};
+use elenchus_core::command_run::COMMAND;
 
 /// Who sees that data is wrong or missing. One loss can show in either place, and in several classes there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +70,7 @@ pub(crate) fn clause(signatures: &[String]) -> String {
         _ if has_loss && wrong_data(first).is_some() => "Acknowledged writes are lost",
         linearizability::NAME => "Clients get stale or impossible values",
         REPLICAS | convergence::NAME => "Replicas diverge",
+        COMMAND if is_test_failure(first) => "A test fails",
         "crashes" if first.starts_with("crashes/data-race") => "A node has a data race",
         "crashes" => "A node crashes",
         ASSERTIONS => "An assertion fails",

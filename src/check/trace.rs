@@ -15,7 +15,7 @@ use elenchus_core::format::{ReadError, encoding};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::trace::{json, name};
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use serde::de::IgnoredAny;
 use serde_json::error::Category;
 use std::collections::BTreeSet;
@@ -277,7 +277,7 @@ impl Traces {
     pub fn of(trial: &Path, plan: &TrialSpec) -> Option<Traces> {
         let has_traces = plan.testbed().can().trace.is_ok() && plan.trace != TraceLevel::Off;
         has_traces
-            .then(|| Traces { folder: trial.join(file::TRACE), forgetful: plan.has_fault(FaultName::Damage) })
+            .then(|| Traces { folder: trial.join(file::TRACE), forgetful: plan.has_fault(FaultKind::Damage) })
     }
 
     pub(super) fn consensus(&self) -> Consensus {

@@ -1,5 +1,6 @@
 //! What a trial has left in its directory, read once for all checks.
 
+use super::confirmation::Confirmation;
 use super::log_files::LogFiles;
 use super::outline::Outline;
 use crate::files::{ReadError, TrialEnd, TrialRecord, file, read_json};
@@ -27,6 +28,8 @@ pub(super) struct RecordedTrial<'t> {
     pub consensus: Option<Verdict>,
     /// `None` if the plan has no audit.
     pub audit: Option<Result<AuditRecord, String>>,
+    /// `None` unless a series has doubted its result.
+    pub confirmation: Option<Confirmation>,
     logs: OnceCell<LogFiles>,
 }
 
@@ -47,6 +50,7 @@ impl<'t> RecordedTrial<'t> {
             record: read_json(&directory.join(file::TRIAL)).ok(),
             consensus,
             audit: plan.audit.is_some().then(|| AuditRecord::read(directory)),
+            confirmation: Confirmation::read(directory)?,
             logs: OnceCell::new(),
         })
     }

@@ -119,7 +119,7 @@ fn read_plan(path: &Path) -> Result<TrialSpec, ReadError> {
 }
 
 /// Leaves `verdicts.json` in `folder`.
-pub fn keep(folder: &Path, verdicts: &Verdicts) -> Result<(), JudgeError> {
+pub(crate) fn keep(folder: &Path, verdicts: &Verdicts) -> Result<(), JudgeError> {
     let path = folder.join(file::VERDICTS);
     files::write_json(&path, verdicts).map_err(|error| JudgeError::Write { path, error })
 }

@@ -4,10 +4,11 @@ use super::Ended;
 use super::ci::CiArgs;
 use super::publisher::Publisher;
 use super::{PlanArgs, StoreArgs, broken, interrupt, summary, test, usage, verdict_line};
-use crate::campaigns::campaign::{self, Matrix, Pending, Todo};
+use crate::campaigns::campaign::{self, Matrix, Todo};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::identity;
-use crate::campaigns::scheduler::{self, Options, Stop};
+use crate::campaigns::recorder::{self, Recorder};
+use crate::campaigns::scheduler::{self, Mode, Stop};
 use crate::cli::exit::Exit;
 use crate::files::file;
 use crate::files::link_latest;
@@ -99,9 +100,10 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
         let publisher = publisher.clone();
         interrupt::exit_after(move || publisher.interrupt(), interrupted.clone());
     }
-    let mut pending = Pending::open(&folder, first, &head).map_err(usage)?;
-    let mut left = Todo::new(&trials, shard, &pending.results.rows);
-    let (done, todo) = (pending.results.rows.len(), left.count());
+    let mut recorder = Recorder::open(&folder, first, &head, args.keep).map_err(usage)?;
+    let left = campaign::left(&trials, shard, recorder.rows());
+    let done = recorder.rows().len();
+    let todo = left.len();
     if !args.json {
         let before = if done > 0 { format!(", {done} already done") } else { String::new() };
         let trials = if done + todo == 1 { "trial" } else { "trials" };
@@ -110,26 +112,19 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
         test::print_cautions(first);
         test::print_left_out(first);
     }
-    let printer = Printer::new(args.json, simulated || jobs > 1, &pending.results.rows, todo);
+    let printer = Printer::new(args.json, simulated || jobs > 1, (recorder.rows(), todo), &publisher);
 
     publisher.update();
-    let options = Options {
-        parallelism: Parallelism::asked(jobs, first),
-        keep: args.keep,
-        stop_at_first: args.stop_at_first,
-        on_row: &|row, _| {
-            printer.row(row);
-            publisher.update();
-        },
-        on_tick: &|rows, _| printer.draw(rows.len() - done),
-    };
-    let stop = scheduler::run(registry, &mut pending, &mut left, &options).map_err(broken)?;
-    let progress_note = results::settle_progress(&mut pending.results.rows);
-    printer.summary(&pending);
+    let mode =
+        if simulated { Mode::Simulated(jobs) } else { Mode::Live(Parallelism::asked(jobs, first), None) };
+    let stop =
+        scheduler::run(registry, &mut Todo::new(left, &mut recorder, &printer, args.stop_at_first), mode);
+    let progress_note = results::settle_progress(&mut recorder.results.rows);
+    printer.summary(&recorder);
     if let Some(index) = publisher.finish().filter(|_| !args.json) {
         output!("index: {}", index.display());
     }
-    let rows = &pending.results.rows;
+    let rows = recorder.rows();
     link_first_finding(&args.store.store, &folder, rows);
     progress_note.iter().for_each(|note| message!("{note}"));
     let exit = conclude(&args.ci, first, rows, (stop, interrupted), None);
@@ -257,7 +252,8 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<(Vec<TrialSpec>, boo
 }
 
 /// Prints the results of a campaign, and a progress bar on a terminal.
-struct Printer {
+struct Printer<'a> {
+    publisher: &'a Publisher,
     json: bool,
     has_bar: bool,
     /// A single live trial appends its own status to the bar, so the bar is shorter.
@@ -270,9 +266,15 @@ struct Printer {
     not_valid: AtomicUsize,
 }
 
-impl Printer {
-    fn new(json: bool, has_whole_line: bool, rows: &Rows, todo: usize) -> Printer {
+impl<'a> Printer<'a> {
+    fn new(
+        json: bool,
+        has_whole_line: bool,
+        (rows, todo): (&Rows, usize),
+        publisher: &'a Publisher,
+    ) -> Printer<'a> {
         Printer {
+            publisher,
             json,
             has_bar: !json && std::io::stderr().is_terminal(),
             has_whole_line,
@@ -283,36 +285,42 @@ impl Printer {
         }
     }
 
-    fn row(&self, row: &Row) {
+    fn summary(&self, finished: &Recorder<'_>) {
+        if !self.json {
+            output!();
+            // On a terminal, the reasons of this run are already on the screen.
+            let is_terminal = terminal::width().is_some();
+            summary::print(finished.rows(), |row| is_terminal && !self.earlier.contains(&row.trial));
+            if let Some(coverage_log) = &finished.coverage_log {
+                terminal::wrapped("", &coverage_log.known().to_string());
+            }
+        }
+    }
+}
+
+impl recorder::Printer for Printer<'_> {
+    fn row(&self, row: &Row, _: &Rows) {
         if self.json {
             output!("{}", serde_json::to_string(row).expect("a row is plain data"));
         } else if summary::is_notable(row) {
             self.not_valid.fetch_add(usize::from(row.end != Ending::Valid), Ordering::Relaxed);
             summary::print_row(row, &row.why);
         }
+        self.publisher.update();
     }
 
-    /// Draws the bar after `done` trials of this run.
-    fn draw(&self, done: usize) {
+    fn tick(&self, rows: &Rows, _: usize) {
         if !self.has_bar {
             return;
         }
-        let (earlier, not_valid) = (self.earlier.len(), self.not_valid.load(Ordering::Relaxed));
+        let earlier = self.earlier.len();
+        let not_valid = self.not_valid.load(Ordering::Relaxed);
         let cells = if self.has_whole_line { 24 } else { 10 };
-        terminal::set_status_prefix(bar(earlier + done, earlier + self.todo, not_valid, cells));
-        terminal::status(format_args!("{}", time_left(self.began.elapsed(), done, self.todo)));
-    }
-
-    fn summary(&self, finished: &Pending<'_>) {
-        if !self.json {
-            output!();
-            // On a terminal, the reasons of this run are already on the screen.
-            let is_terminal = terminal::width().is_some();
-            summary::print(&finished.results.rows, |row| is_terminal && !self.earlier.contains(&row.trial));
-            if let Some(coverage_log) = &finished.coverage_log {
-                terminal::wrapped("", &coverage_log.known().to_string());
-            }
-        }
+        terminal::set_status_prefix(bar(rows.len(), earlier + self.todo, not_valid, cells));
+        terminal::status(format_args!(
+            "{}",
+            time_left(self.began.elapsed(), rows.len() - earlier, self.todo)
+        ));
     }
 }
 

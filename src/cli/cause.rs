@@ -24,10 +24,7 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
     let word = |path: &Path| quoted(&path.to_string_lossy());
     let example = explanation.and_then(|it| Some(it.out.join(it.cause.example.as_ref()?)));
     let shown = example.as_deref().unwrap_or(trial);
-    let report = shown.join(file::REPORT).join(INDEX);
-    if report.is_file() {
-        output!("  report: {}", report.display());
-    }
+    print_report(shown);
     let mut shrink = format!("{program} shrink {}", word(trial));
     if verdicts::plan(trial).is_ok_and(|plan| has_programs(&plan)) {
         shrink += " --run-checkers";
@@ -45,6 +42,13 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
         _ => terminal::command("  find its cause:", &shrink),
     }
     terminal::command("  bundle it:", &format!("{program} report --bundle {}", word(shown)));
+}
+
+pub(super) fn print_report(trial: &Path) {
+    let report = trial.join(file::REPORT).join(INDEX);
+    if report.is_file() {
+        output!("  report: {}", report.display());
+    }
 }
 
 /// Whether the trial has a program that `shrink` runs only with permission.

@@ -11,8 +11,7 @@ mod campaign;
 mod custom;
 mod show;
 
-use super::Ended;
-use super::usage;
+use super::{Ended, usage};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use crate::settings::Nodes;
@@ -20,12 +19,9 @@ use crate::settings::quantity::Span;
 use crate::settings::selection::Selection;
 use clap::{Args, Subcommand};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::sorting::CollectMap;
-use elenchus_systems::conformance::{
-    Check, Extras, Program as Running, Report, Subject, TESTED_EXTENSIONS, TestedClient,
-};
-use elenchus_systems::described::description::Offered;
+use elenchus_systems::conformance::{Check, Program as Running, Report, Subject, TESTED, TestedClient};
+
 use elenchus_systems::described::template::{NodeVariables, Template};
 use elenchus_systems::exec::capabilities;
 use elenchus_systems::exec::{Node, Program, START_LIMIT};
@@ -112,24 +108,16 @@ fn port(text: &str) -> Result<(String, u16), String> {
 /// A word of `--capabilities`.
 #[derive(Clone, Copy, Debug)]
 enum Claim {
-    Standard(Capability),
-    Extension(Extension),
+    Capability(Capability),
     Auto,
 }
 
 fn claim(text: &str) -> Result<Claim, String> {
-    let standard = match text {
-        "auto" => Some(Claim::Auto),
-        "read-write" => Some(Claim::Standard(Capability::ReadWrite)),
-        _ => Offered::named(text).map(|offered| Claim::Standard(offered.capability())),
-    };
-    let extension = TESTED_EXTENSIONS.into_iter().find(|extension| extension.name() == text);
-    standard.or(extension.map(Claim::Extension)).ok_or_else(|| {
-        let names =
-            [Offered::names(), TESTED_EXTENSIONS.map(Extension::name).to_vec(), vec!["read-write", "auto"]]
-                .concat();
-        format!("expected one of {}", names.join(", "))
-    })
+    match Capability::named(text) {
+        Some(capability) if TESTED.contains(&capability) => Ok(Claim::Capability(capability)),
+        _ if text == "auto" => Ok(Claim::Auto),
+        _ => Err(format!("expected one of {}, auto", TESTED.map(Capability::name).join(", "))),
+    }
 }
 
 /// Runs `client`.
@@ -152,32 +140,24 @@ fn check_program(args: &CheckArgs) -> Ended {
         runtime.map_err(|error| super::broken(format!("cannot start the async runtime: {error}")))?;
     let program = |node: &Node| args.program(&words, node);
     let client = TestedClient::Program(Running { program: &program, node: args.node() });
-    let (mut capabilities, mut extras) = (Vec::new(), Extras::default());
-    for claim in args.claims(&program(&args.node()).command).map_err(usage)? {
-        match claim {
-            Claim::Auto => {}
-            Claim::Standard(capability) => capabilities.push(capability),
-            Claim::Extension(extension) => extras.extensions.push(extension),
-        }
-    }
+    let capabilities = args.claimed(&program(&args.node()).command).map_err(usage)?;
     let subject = args.subject(client, capabilities, (TIMEOUT, START_LIMIT));
-    Ok(args.show(&tokio::task::LocalSet::new().block_on(&runtime, subject.run_with(extras))))
+    Ok(args.show(&tokio::task::LocalSet::new().block_on(&runtime, subject.run(None, None))))
 }
 
 impl CheckArgs {
     /// `--capabilities`, with those that `auto` stands for.
-    fn claims(&self, command: &[String]) -> Result<Vec<Claim>, String> {
-        let mut claims = self.capabilities.clone();
-        if claims.iter().any(|claim| matches!(claim, Claim::Auto)) {
-            let extension =
-                |name: &str| Extension::ALL.into_iter().find(|it| it.name() == name).map(Claim::Extension);
-            claims.extend(
-                capabilities::names_of(command)?
-                    .iter()
-                    .filter_map(|name| claim(name).ok().or(extension(name))),
-            );
+    fn claimed(&self, command: &[String]) -> Result<Vec<Capability>, String> {
+        let mut claimed = Vec::new();
+        for claim in &self.capabilities {
+            match claim {
+                Claim::Capability(capability) => claimed.push(*capability),
+                Claim::Auto => claimed.extend(
+                    capabilities::names_of(command)?.iter().filter_map(|name| Capability::named(name)),
+                ),
+            }
         }
-        Ok(claims)
+        Ok(claimed)
     }
 
     /// The client to be tested.

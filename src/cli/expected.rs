@@ -1,19 +1,21 @@
 //! `elenchus test --expected`: runs every variant, and compares its verdict with the documented one.
 
-use super::test::{self, Style, TestArgs};
+use super::test::{Style, TestArgs};
 use super::{PlanArgs, broken, fresh_seed, usage, verdict_line};
-use crate::campaigns::expected::{Conditions, Outcome, Seen, compare};
-use crate::check::verdicts::Verdicts;
+use crate::campaigns::examine::{Examined, Trial};
+use crate::campaigns::expected::{self, Conditions, Outcome, compare};
+use crate::campaigns::sequence;
 use crate::cli::exit::Exit;
-use crate::files::{self, TrialEnd, TrialRecord, file, utc};
+use crate::files::utc;
 use crate::plan::TrialSpec;
 use crate::preflight::setup::Reach;
 use crate::registry::Registry;
 use crate::settings::Effect;
 use crate::settings::about::{Expect, Variant};
-use crate::terminal::in_line;
+use crate::terminal::{Ending, in_line};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 /// A line of the table, or of `--json`.
@@ -30,7 +32,7 @@ struct Row {
 
 #[derive(Serialize)]
 struct TrialRow {
-    verdict: &'static str,
+    verdict: Ending,
     folder: PathBuf,
     seed: u64,
     again: String,
@@ -151,22 +153,32 @@ fn run_variant(
     let server = plan.trials[0].server.clone().unwrap_or_default();
     row.version = server.version;
     server.overrides.iter().for_each(|what| message!("{}: overrides {what}", row.variant));
-    let (store, time, mut seen) = (args.store.store(), utc::basic(SystemTime::now()), Vec::new());
-    for (number, trial) in (1..).zip(&plan.trials) {
-        let folder = test::prepare(&store, &plan, trial, setup.source.text(), &time)?;
-        message!("{}: trial {number} of {}, {}", row.variant, plan.trials.len(), folder.display());
-        let ending = run_trial(args, registry, trial, variant, &folder);
-        let again = format!("{}{}", trial.again, args.store.as_flag());
-        let record = files::read_json::<TrialRecord>(&folder.join(file::TRIAL));
-        row.trials.push(TrialRow { verdict: ending.word(), folder, seed: trial.seed.0, again });
-        if record.is_ok_and(|record| record.end == TrialEnd::Interrupted) {
-            return Ok(true);
+    let store = args.store.store();
+    let time = utc::basic(SystemTime::now());
+    let trial = |(number, trial): (usize, &TrialSpec)| {
+        let trial = Trial::in_store(&store, (&plan, setup.source.text()), trial, &time)?;
+        message!("{}: trial {number} of {}, {}", row.variant, plan.trials.len(), trial.directory.display());
+        Ok((trial, Style::Quiet))
+    };
+    let mut results = Vec::new();
+    let mut violations = Vec::new();
+    let mut is_interrupted = false;
+    sequence::run(registry, (1..).zip(&plan.trials).map(trial), |_, examined| {
+        let Examined { trial, row: result, verdicts, .. } = examined;
+        let result = result.alone();
+        let again = format!("{}{}", result.again, args.store.as_flag());
+        row.trials.push(TrialRow { verdict: result.end, folder: trial.directory, seed: result.seed, again });
+        violations = verdicts.map(|all| expected::violations(&all.verdicts, variant)).unwrap_or_default();
+        is_interrupted = examined.is_interrupted;
+        results.push(result);
+        if is_interrupted || !violations.is_empty() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
         }
-        let is_last = matches!(ending, Seen::Invalid(_));
-        seen.push(ending);
-        if is_last {
-            break;
-        }
+    })?;
+    if is_interrupted {
+        return Ok(true);
     }
     let matters = |key: &String| Effect::of(key) != Effect::None;
     let keys =
@@ -187,27 +199,8 @@ fn run_variant(
         about: setup.campaign().about.as_ref(),
         version: row.version.as_deref(),
     };
-    (row.outcome, row.why) = compare(variant, row.expect, &seen, &conditions);
+    (row.outcome, row.why) = compare(variant, row.expect, (&results, &violations), &conditions);
     Ok(false)
-}
-
-fn run_trial(
-    args: &TestArgs,
-    registry: &Registry,
-    trial: &TrialSpec,
-    variant: &Variant,
-    folder: &Path,
-) -> Seen {
-    match test::one(registry, trial, folder, &args.store, Style::Quiet) {
-        (Exit::Valid, _) => Seen::Valid,
-        (Exit::Invalid, _) => {
-            let verdicts = files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
-            verdicts
-                .map_or_else(|why| Seen::Broken(why.to_string()), |all| Seen::invalid(&all.verdicts, variant))
-        }
-        (Exit::Unknown, _) => Seen::Unknown(test::why(folder, Exit::Unknown, None)),
-        (exit, trouble) => Seen::Broken(trouble.unwrap_or_else(|| test::why(folder, exit, None))),
-    }
 }
 
 fn print_table(rows: &[Row]) {
@@ -215,7 +208,8 @@ fn print_table(rows: &[Row]) {
         output!("\nserver: {version}");
     }
     let cells = |row: &Row| {
-        let verdicts: Vec<&str> = row.trials.iter().map(|trial| trial.verdict).collect();
+        let verdicts =
+            Vec::from_iter(row.trials.iter().map(|trial| format!("{:?}", trial.verdict).to_lowercase()));
         let found = if verdicts.is_empty() { "-".into() } else { verdicts.join(", ") };
         [
             row.variant.clone(),
@@ -235,7 +229,7 @@ fn print_table(rows: &[Row]) {
     }
     for row in rows.iter().filter(|row| !row.why.is_empty()) {
         output!("\n{}: {}", row.variant, in_line(&row.why));
-        let decisive = row.trials.iter().rfind(|trial| trial.verdict != "valid").or(row.trials.last());
+        let decisive = row.trials.iter().rfind(|trial| trial.verdict != Ending::Valid).or(row.trials.last());
         if let Some(trial) = decisive {
             output!("  {}", trial.folder.display());
         }

@@ -2,7 +2,7 @@
 //! `docs/reference/faults.md` is this text.
 
 use crate::plan::support::{COLUMNS, FEATURES};
-use elenchus_nemeses::{FaultKind, FaultName, KindOptions, Selection, mix};
+use elenchus_nemeses::{FaultKind, KindOptions, Selection, mix};
 use std::fmt::Write;
 use textwrap::{Options, WordSplitter};
 
@@ -43,7 +43,7 @@ pub fn markdown() -> String {
 /// The ways to select a fault.
 fn selection(fault: &FaultKind) -> &'static str {
     match fault.definition().selection {
-        Selection::Default if *fault == FaultName::Byzantine => {
+        Selection::Default if *fault == FaultKind::Byzantine => {
             "by default, by `all` or by name, with `--protocol pbft`"
         }
         Selection::Default => "by default, by `all` or by name",
@@ -55,7 +55,7 @@ fn selection(fault: &FaultKind) -> &'static str {
 
 /// The shapes or targets of a fault, each with its share.
 fn aims(fault: &FaultKind) -> String {
-    let shares = mix::shares(&KindOptions::all_of(fault, NODES).aims());
+    let shares = mix::shares(&KindOptions::all(fault, NODES).aims());
     let share = |(aim, share): &(mix::Aim, f64)| format!("`{aim}` {:.0}%", share * 100.0);
     shares.iter().map(share).collect::<Vec<_>>().join(", ")
 }
@@ -209,8 +209,8 @@ mod tests {
     fn every_row_has_a_cell_for_every_testbed() {
         let page = markdown();
         let rows: Vec<&str> =
-            page.lines().filter(|line| line.starts_with("| `")).take(FaultName::ALL.len()).collect();
-        assert_eq!(rows.len(), FaultName::ALL.len());
+            page.lines().filter(|line| line.starts_with("| `")).take(FaultKind::builtin().count()).collect();
+        assert_eq!(rows.len(), FaultKind::builtin().count());
         for row in rows {
             let cells = row.matches('|').count() - 1;
             assert_eq!(cells, COLUMNS.len() + 1, "{row}");

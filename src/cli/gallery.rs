@@ -94,7 +94,7 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Ended {
         if selected.len() > 1 && !args.json {
             output!("{}{}:", if results.is_empty() { "" } else { "\n" }, protocol.name);
         }
-        let builds = runner(protocol).run(bugs, args.correct);
+        let builds = runner(protocol).run(bugs, args.correct).map_err(broken)?;
         if !args.json {
             output!("\n{}\n{}", results::table(&builds), results::summary(&builds, args.seeds));
         }

@@ -14,7 +14,7 @@ const TRIAL_GROUPS: Groups = &[
     ("Campaign", "budget count workloads nemeses jobs shard resume stop-at-first keep max-size"),
     ("Search", "search"),
     ("System", "variant expected binary upgrade-to set"),
-    ("Workload", "worker"),
+    ("Workload", "setup worker"),
     (WORKLOAD_OPTIONS, ""),
     ("Faults", ""),
     ("Trials", ""),
@@ -76,7 +76,7 @@ const PAGES: &[Page] = &[
     Page {
         path: "up",
         groups: TRIAL_GROUPS,
-        common: "system variant nodes worker set store",
+        common: "system variant nodes setup worker set store",
         examples: &[
             ("Keep three etcd nodes running until Ctrl-C", "--system etcd"),
             ("Open a shell with the variables of a database", "--system postgres -- bash"),

@@ -11,7 +11,6 @@ use clap::Args;
 use elenchus_checkers::consistency::CONDITIONS;
 use elenchus_checkers::models::catalogue::CATALOGUE;
 use elenchus_checkers::transactions::{self, LEVELS};
-use elenchus_core::client::Extension;
 use elenchus_core::sorting::CollectMap;
 use elenchus_nemeses::FaultKind;
 use elenchus_reference::bug::BugDescription;
@@ -193,10 +192,7 @@ fn testbeds() -> Vec<Section> {
 
 /// A system, with the capabilities of its clients if they are known.
 fn system(entry: &SystemEntry) -> Row {
-    let mut offers: Vec<&str> = entry.offers.iter().map(|offered| offered.name()).collect();
-    if entry.name == "memory" {
-        offers.extend(Extension::COORDINATION.iter().map(|extension| extension.name()));
-    }
+    let offers: Vec<&str> = entry.offers.iter().map(|offered| offered.name()).collect();
     let about = match &offers[..] {
         [] => entry.about.to_owned(),
         offers => format!("{}; clients offer {}", entry.about, offers.join(", ")),

@@ -12,7 +12,7 @@ mod client;
 mod diagram;
 mod doctor;
 pub(crate) mod embedded;
-pub mod exit;
+pub(crate) mod exit;
 mod expected;
 mod fault;
 mod faults;
@@ -346,6 +346,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Command::Campaign(args) => campaign::run(&args, registry),
         Command::Hunt(mut args) => {
             args.application.move_into(&mut args.plan);
+            args.plan.selection.is_hunt = true;
             hunt::run(&args, registry)
         }
         Command::Maelstrom(command) => maelstrom::run(command, &arguments[2..], registry),

@@ -1,29 +1,28 @@
 //! `elenchus retest`: runs a reduced campaign often enough to say whether its bug is fixed.
 
+use super::campaign::parallelism;
 use super::ci::CiArgs;
 use super::exit::Exit;
-use super::test::{self, Style};
-use super::{Ended, PlanArgs, StoreArgs, fresh_seed, usage, verdict_line};
+use super::{Ended, PlanArgs, StoreArgs, broken, fresh_seed, test, usage, verdict_line};
+use crate::campaigns::examine::{Examined, Trial};
+use crate::campaigns::retest::{self, Retest};
+use crate::campaigns::scheduler::{self, Mode, Stop};
+use crate::check::observers::call_faults::Outcome;
 use crate::check::report::cause::Rate;
-use crate::check::{signature, symptom};
-use crate::files::{file, utc};
+use crate::files::{self, file, utc};
 use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
 use crate::reproduce::shrink::live::RESULT;
 use crate::settings::Campaign;
 use crate::settings::measured::{CHECKS_OF_CLUSTER, checksum};
 use crate::settings::selection::Selection;
+use crate::store::results::Row;
 use crate::store::results::index::INDEX;
-use crate::store::results::junit::TestCase;
 use crate::terminal::{self, Ending};
 use clap::Args;
+use elenchus_host::shell::quoted;
 use std::path::{Path, PathBuf};
-use std::time::{Instant, SystemTime};
-
-/// It runs until a bug that is still there would have passed all trials at most so often…
-const CHANCE_MAX: f64 = 0.01;
-/// …and gives up after so many trials without a verdict.
-const UNDECIDED_MAX: usize = 3;
+use std::time::{Duration, SystemTime};
 
 /// Arguments of `retest`.
 #[derive(Debug, Args)]
@@ -31,6 +30,11 @@ pub struct RetestArgs {
     /// The shrunk.toml of a finding, or the directory of its trial
     #[arg(value_name = "PATH")]
     path: PathBuf,
+    /// Maximum parallel trials
+    ///
+    /// Fewer are started while the machine is busy.
+    #[arg(long, short = 'j', value_name = "N", default_value_t = 1)]
+    jobs: usize,
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
@@ -71,6 +75,13 @@ pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
         )));
     }
     let file = campaign_file(&args.path);
+    if files::is_trial(&args.path) && !file.exists() {
+        let trial = quoted(&args.path.to_string_lossy());
+        let shrink = format!("{} shrink {trial}", registry.program_name());
+        return Err(usage(format!(
+            "it is not known yet how often this violation occurs; run `{shrink}` first"
+        )));
+    }
     let plan = PlanArgs {
         file: Some(file.clone()),
         campaign: Campaign::default(),
@@ -78,7 +89,8 @@ pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
     };
     let setup = plan.setup(registry, Reach::Hosts).map_err(usage)?;
     let rate = measured_rate(&file, &setup).map_err(usage)?;
-    let needed = (1..).find(|passes| chance(rate, *passes) <= CHANCE_MAX).expect("the chance falls to zero");
+    let needed = retest::passes_needed(rate);
+    let mode = mode(args.jobs, &setup).map_err(usage)?;
     let measured = Measured::of(&setup, &args.selection);
     if measured == Measured::Another {
         output!(
@@ -89,39 +101,44 @@ pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
     } else {
         output!("it occurred in {} of {} runs, so {needed} trials must pass", rate.reproduced, rate.runs);
     }
-    elenchus_host::signals::ignore_hangup();
-    let mut cases: Vec<TestCase> = Vec::new();
-    let mut directories = Vec::new();
-    let mut undecided = 0;
-    let exit = loop {
-        let (exit, case, directory) = trial(args, &setup, registry).map_err(usage)?;
-        let why = match exit {
-            Exit::Valid if case.remark.is_empty() => "no violation found",
-            Exit::Valid => &case.remark,
-            _ => &case.why,
-        };
-        let word = format!("{:?}", case.end);
-        terminal::verdict(case.end, ["", &word, " "], &format!("seed {}: {why}", case.seed));
-        undecided += usize::from(exit == Exit::Unknown);
-        let is_skipped = exit == Exit::Unknown && undecided < UNDECIDED_MAX;
-        if !is_skipped {
-            cases.push(case);
-            directories.push(directory);
-        }
-        if exit != Exit::Valid && !is_skipped || cases.len() == needed {
-            break exit;
-        }
+    let store = args.store.store();
+    let new_trial = || {
+        let plan = setup.runnable_plan(fresh_seed())?;
+        // The time names its directory, and trials may start within one millisecond.
+        std::thread::sleep(Duration::from_millis(1));
+        let time = utc::basic(SystemTime::now());
+        let first = &plan.trials[0];
+        Trial::in_store(&store, (&plan, setup.source.text()), first, &time)
     };
-    let (exit, meaning) = conclusion(exit, measured, chance(rate, needed), cases.len());
-    if let Some(last) = cases.last_mut().filter(|last| last.end == Ending::Valid && exit == Exit::Unknown) {
+    let finding = setup.campaign().about.as_ref().and_then(|about| about.finding.as_deref());
+    let mut series = Retest::new(needed, finding, &new_trial, &print_row);
+    let (exit, meaning) = match scheduler::run(registry, &mut series, mode) {
+        Some(Stop::Failed(why)) => return Err(usage(why)),
+        Some(Stop::Interrupted) if series.worst() != Ending::Invalid => return Err(broken("interrupted")),
+        _ => conclusion(series.worst().into(), measured, retest::chance(rate, needed), series.ended.len()),
+    };
+    let ended = &mut series.ended;
+    ended.sort_by_key(|examined| examined.row.end);
+    if let Some(Examined { row, .. }) = ended.last_mut()
+        && row.end == Ending::Valid
+        && exit == Exit::Unknown
+    {
         // The JUnit file and the summary must not pass either.
-        last.end = Ending::Unknown;
-        last.why.clone_from(&meaning);
+        row.end = Ending::Unknown;
+        row.details.reasons.clone_from(&meaning);
     }
-    print_conclusion(exit, &meaning, &directories);
-    args.ci.write_junit(&cases);
-    args.ci.write_summary(|| test::summary(&args.store.store(), &directories, &cases));
+    print_conclusion(exit, &meaning, ended.last());
+    test::publish(&args.ci, &store, ended);
     Ok(args.ci.exit(exit))
+}
+
+fn mode(jobs: usize, setup: &Setup<'_>) -> Result<Mode, String> {
+    if jobs == 1 {
+        elenchus_host::signals::ignore_hangup();
+        return Ok(Mode::Foreground);
+    }
+    let plan = setup.runnable_plan(0)?.trials.remove(0);
+    Ok(Mode::Live(parallelism(Some(jobs), &plan)?, None))
 }
 
 /// A trial, or the output directory of `shrink`, stands for its reduced campaign.
@@ -150,51 +167,16 @@ fn measured_rate(file: &Path, setup: &Setup<'_>) -> Result<Rate, String> {
     }
 }
 
-/// The probability of so many passes in a row if nothing has changed. The rate is only an estimate, so this averages over
-/// all rates that fit its runs (Laplace's rule of succession).
-fn chance(Rate { reproduced, runs }: Rate, passes: usize) -> f64 {
-    (0..passes)
-        .map(|earlier| (runs - reproduced + 1 + earlier) as f64 / (runs + 2 + earlier) as f64)
-        .product()
-}
-
-fn trial(
-    args: &RetestArgs,
-    setup: &Setup<'_>,
-    registry: &Registry,
-) -> Result<(Exit, TestCase, PathBuf), String> {
-    let plan = setup.runnable_plan(fresh_seed())?;
-    let trial = &plan.trials[0];
-    let directory = test::prepare(
-        &args.store.store(),
-        &plan,
-        trial,
-        setup.source.text(),
-        &utc::basic(SystemTime::now()),
-    )?;
-    let began = Instant::now();
-    let (exit, error) = test::one(registry, trial, &directory, &args.store, Style::Quiet);
-    let mut case = test::case(trial, &directory, (exit, error), began);
-    let finding = setup.campaign().about.as_ref().and_then(|about| about.finding.as_deref());
-    let Some(found) = case.accepted.iter().find(|accepted| may_be(finding, accepted)).cloned() else {
-        return Ok((exit, case, directory));
+fn print_row(row: &Row) {
+    let has_died = row.sweep.as_ref().is_some_and(|swept| matches!(swept.outcome, Outcome::Allowed(_)));
+    let why = match row.account() {
+        "" if has_died => {
+            "no violation found; the test died of the fault, which is allowed, before its assertions"
+        }
+        "" => "no violation found",
+        account => account,
     };
-    case.end = Ending::Invalid;
-    case.why = format!("`{found}` occurred, and accepting it does not fix it");
-    case.accepted.retain(|accepted| *accepted != found);
-    case.signatures.push(found);
-    Ok((Exit::Invalid, case, directory))
-}
-
-/// Whether a violation may be the finding, in this or another form. If the file does not name its finding, any may.
-fn may_be(finding: Option<&str>, violation: &str) -> bool {
-    let Some(finding) = finding else { return true };
-    if signature::has_fingerprint(finding) && signature::has_fingerprint(violation) {
-        // The site of a crash moves when its code is edited.
-        return signature::short(finding) == signature::short(violation);
-    }
-    let shows_wrong_data = |signature| symptom::wrong_data(signature).is_some();
-    symptom::is_in_same_place(finding, violation) || shows_wrong_data(finding) && shows_wrong_data(violation)
+    terminal::verdict(row.end, ["", &format!("{:?}", row.end), " "], &format!("seed {}: {why}", row.seed));
 }
 
 /// The result after the last trial has ended with `exit`, and what it means.
@@ -220,31 +202,11 @@ fn conclusion(exit: Exit, measured: Measured, chance: f64, trials: usize) -> (Ex
     }
 }
 
-fn print_conclusion(exit: Exit, meaning: &str, directories: &[PathBuf]) {
-    let report = directories.last().map(|last| last.join(file::REPORT).join(INDEX));
+fn print_conclusion(exit: Exit, meaning: &str, worst: Option<&Examined>) {
+    let report = worst.map(|worst| worst.trial.directory.join(file::REPORT).join(INDEX));
     output!();
     if let Some(report) = report.filter(|report| report.is_file()) {
         output!("{}", report.display());
     }
     verdict_line::print(exit, meaning);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_accepted_violation_counts_unless_it_is_another_bug() {
-        let crash = Some("crashes/panic-1a2b3c4d0001");
-        assert!(may_be(crash, "crashes/panic-1a2b3c4d0002") && may_be(None, "shutdown/hang"));
-        assert!(may_be(Some("linearizability/stale-read"), "durability/lost-write"));
-        assert!(!may_be(crash, "crashes/panic-99999999") && !may_be(crash, "linearizability/stale-read"));
-    }
-
-    #[test]
-    fn a_rarer_bug_needs_more_passes() {
-        let needed =
-            |reproduced, runs| (1..).find(|passes| chance(Rate { reproduced, runs }, *passes) <= CHANCE_MAX);
-        assert_eq!([needed(5, 5), needed(2, 3), needed(1, 5)], [Some(4), Some(11), Some(50)]);
-    }
 }

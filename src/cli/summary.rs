@@ -52,7 +52,8 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     }
     let explanations = causes::read(rows, shards);
     let confirmed = findings::grouped(rows, Ending::Invalid);
-    let not_reached = rows.values().filter(|row| row.is_void()).count();
+    let void = rows.values().filter(|row| row.is_void()).count();
+    let not_reached = rows.values().filter(|row| row.is_void() && row.has_missed_call()).count();
     // The findings come last, so that they stay on the screen.
     for end in [Ending::Unknown, Ending::Broken, Ending::Invalid] {
         for finding in causes::grouped(rows, end, &explanations) {
@@ -60,14 +61,14 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
                 end == Ending::Unknown && confirmed.contains_key(&finding.signatures[0]);
             if calls.is_none() || !is_confirmed_by_another {
                 let doubtful = finding.trials_with_other_faults(rows, &explanations);
-                print_finding(&finding, &doubtful, rows.len() - not_reached, directory);
+                print_finding(&finding, &doubtful, rows.len() - void, directory);
             }
         }
     }
     let [valid, invalid, unknown, broken] = [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken]
         .map(|end| rows.values().filter(|row| row.end == end).count());
     let findings = causes::grouped(rows, Ending::Invalid, &explanations).len();
-    let unknown = unknown - not_reached;
+    let unknown = unknown - void;
     let not_reached =
         if not_reached > 0 { format!(", {not_reached} did not reach their call") } else { String::new() };
     output!(
@@ -116,12 +117,16 @@ fn print_finding(
     }
     let directory = directory(row);
     if row.sweep.is_some() {
-        sweep::print_details(row, trials, directory);
-    } else if let Some(trial) = directory {
+        sweep::print_details(row, trials);
+    } else if let Some(trial) = &directory {
         output!("  campaign: {}", trial.join(SETTINGS).display());
-        if row.end == Ending::Invalid {
+    }
+    match directory {
+        Some(trial) if row.end == Ending::Invalid => {
             cause::print_commands(row.again.split(' ').next().unwrap_or_default(), &trial, *explanation);
         }
+        Some(trial) if row.sweep.is_some() => cause::print_report(&trial),
+        _ => {}
     }
     output!("  {}\n", row.again);
 }

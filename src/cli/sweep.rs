@@ -2,15 +2,12 @@
 
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
 use crate::check::signature;
-use crate::files::file;
-use crate::store::results::index::INDEX;
 use crate::store::results::junit::TestCase;
 use crate::store::results::{Ending, Row, Rows, Shard, findings, sweep};
 use crate::terminal;
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 /// The most calls without any fault that are named below the table.
 const UNTRIED_MAX: usize = 5;
@@ -21,9 +18,21 @@ const CALLS_MAX: usize = 4;
 
 pub(super) fn print_recordings(rows: &Rows) {
     if let Some(table) = sweep::table(rows) {
-        let cells: usize = table.counts().iter().map(|(_, count)| count).sum();
+        let faults = sweep::untested(rows, Shard::WHOLE);
         let plural = if table.calls.len() == 1 { "" } else { "s" };
-        output!("recorded {} distinct call{plural}, which can have {cells} faults", table.calls.len());
+        output!("recorded {} distinct call{plural}, with {faults} required faults", table.calls.len());
+    }
+}
+
+/// What a sweep with `--changed-since` has shown if it has found nothing.
+pub(super) fn meaning_of_pass(revision: &str, rows: &Rows) -> String {
+    let revision = terminal::in_line(revision);
+    if sweep::cells(rows).is_empty() {
+        format!(
+            "no fault was tried, because the code behind these tests' calls has not changed since {revision}."
+        )
+    } else {
+        format!("no violation found at the calls of the code that has changed since {revision}.")
     }
 }
 
@@ -57,8 +66,8 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
     output!();
 }
 
-/// Prints where else the trials of a `group` have failed, and the report of the one that is `shown`.
-pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathBuf>) {
+/// Prints where else the trials of a `group` have failed, besides the one that is `shown`.
+pub(super) fn print_details(shown: &Row, group: &[&Row]) {
     if group.iter().all(|row| may_be_honest_error(row)) {
         terminal::wrapped(
             "  is it real? ",
@@ -75,11 +84,6 @@ pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathB
             &(Vec::from_iter(places.into_iter().take(CALLS_MAX)).join("; ") + more),
         );
     }
-    if let Some(report) =
-        directory.map(|trial| trial.join(file::REPORT).join(INDEX)).filter(|report| report.is_file())
-    {
-        output!("  report: {}", report.display());
-    }
 }
 
 /// Whether an assertion has failed after faults that gave the command a connection error, and the proxy saw nothing worse.
@@ -91,26 +95,22 @@ fn may_be_honest_error(row: &Row) -> bool {
         && faults.all(is_error_of_command)
 }
 
-/// Prints one trial of each violation that an interrupted sweep has not confirmed.
-pub(super) fn print_unsettled(suspects: &[&Row]) {
-    let mut shown = BTreeSet::new();
-    for row in suspects.iter().filter(|row| shown.insert(row.signature())) {
-        terminal::wrapped("not yet confirmed: ", &row.why);
-        output!("  {}", row.again);
-    }
-}
-
-/// Reports what a sweep had to test and has not, if anything. It keeps the hunt from being valid. Merged shards
+/// Reports what a hunt had to test and has not, if anything. It keeps the hunt from being valid. Merged shards
 /// have no `advice` on how to go on.
 pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: Option<&str>) -> Option<TestCase> {
     let is_exhausted = rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last));
     let why = match (sweep::untested(rows, shard), advice) {
+        (_, Some(advice)) if rows.is_empty() => format!("no trial has ended; {advice}"),
         (0, _) => sweep::other_gap(rows)?,
-        (left, None) => format!("{left} faults at calls were not tested"),
+        _ if let unreachable @ 1.. = sweep::unreachable(rows, shard) => format!(
+            "only tests that fail without a fault reach the calls of {unreachable} faults; make those tests pass \
+             reliably, or use --jobs 1 if they disturb each other"
+        ),
+        (left, None) => format!("faults at calls that were not tested: {left}"),
         (left, Some(_)) if is_exhausted => {
             format!("{left} faults never reached their calls, which differ from run to run")
         }
-        (left, Some(advice)) => format!("{left} faults at calls were not tested; {advice}"),
+        (left, Some(advice)) => format!("faults at calls that were not tested: {left}; {advice}"),
     };
     message!("incomplete: {why}");
     let seed = rows.values().next().map_or(0, |row| row.seed);

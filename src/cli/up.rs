@@ -3,6 +3,7 @@
 use super::application::ApplicationArgs;
 use super::exit::Exit;
 use super::{Ended, PlanArgs, StoreArgs, broken, fault, fresh_seed, test, usage};
+use crate::campaigns::examine::Trial;
 use crate::files::lock::Running;
 use crate::files::programs::locate;
 use crate::files::{self, file, utc};
@@ -46,8 +47,9 @@ fn with_stored_trial(arg: Arg) -> Arg {
 }
 
 pub fn run(args: UpArgs, registry: &Registry) -> Ended {
-    let UpArgs { mut plan, store, application: ApplicationArgs { worker, command } } = args;
+    let UpArgs { mut plan, store, application: ApplicationArgs { setup, worker, command } } = args;
     plan.selection.is_up = true;
+    plan.selection.setup = setup;
     plan.selection.workers = worker;
     plan.file = plan.file.map(campaign_file).transpose().map_err(usage)?;
     if let Some(program) = command.first().filter(|program| locate(program, Path::new(".")).is_none()) {
@@ -57,8 +59,10 @@ pub fn run(args: UpArgs, registry: &Registry) -> Ended {
     let campaign = setup.runnable_plan(fresh_seed()).map_err(usage)?;
     let trial = &campaign.trials[0];
     let time = utc::basic(SystemTime::now());
-    let folder =
-        test::prepare(&store.store(), &campaign, trial, setup.source.text(), &time).map_err(usage)?;
+    let mut stored =
+        Trial::in_store(&store.store(), (&campaign, setup.source.text()), trial, &time).map_err(usage)?;
+    stored.prepare().map_err(usage)?;
+    let folder = stored.directory;
     let running = Running::hold(&folder);
 
     let has_ended = AtomicBool::new(false);

@@ -301,6 +301,11 @@ pub(crate) fn read_limited(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// The file in which the checker process tells the controller of a violation. It exists only while the trial runs.
 pub(crate) const EARLY_VIOLATION: &str = ".early-violation";
 
+/// Where a doubtful trial's first run is kept while the trial runs again.
+pub(crate) fn first_run(trial: &Path) -> PathBuf {
+    trial.with_added_extension("unconfirmed")
+}
+
 /// Writes a file as [`write_verbatim`] does, but without the known secrets. Its name says what syntax it has.
 pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let text = String::from_utf8_lossy(bytes);

@@ -1,19 +1,20 @@
 //! The application of a plan: its processes, and the faults that it may request.
 
+use super::steps::Mode;
 use super::{Testbed, TrialSpec};
 use crate::settings::quantity::Span;
 use crate::settings::{fault_words, schedule};
+use elenchus_core::call_fault::CallFault;
 use elenchus_core::command_run::COMMAND;
-use elenchus_core::fault::Target;
-use elenchus_core::fault_spec::{ConnectionFault, FaultSpec};
+use elenchus_core::fault::{ConnectionFault, Fault, Target};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
-use elenchus_nemeses::{FaultKind, FaultName, TimedFault};
+use elenchus_nemeses::{FaultKind, TimedFault};
 use elenchus_systems::described::description::ClusterDescription;
 use std::collections::BTreeSet;
 
 /// The faults that a worker can have.
-const WORKER_FAULTS: [FaultName; 2] = [FaultName::Kill, FaultName::Pause];
+const WORKER_FAULTS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
 
 impl TrialSpec {
     /// The application's long-running processes.
@@ -32,7 +33,7 @@ impl TrialSpec {
 
     /// Whether this is the trial of `elenchus up`, which has no command of its own.
     pub(crate) fn only_stays_up(&self) -> bool {
-        self.application.as_ref().is_some_and(|application| application.command.is_empty())
+        self.application_mode() == Some(Mode::StayUp)
     }
 
     /// The application's command and workers.
@@ -42,10 +43,11 @@ impl TrialSpec {
     }
 
     pub(crate) fn has_call_faults(&self) -> bool {
-        self.application
-            .iter()
-            .flat_map(|application| &application.call_faults)
-            .any(|faults| !faults.is_empty())
+        !self.call_faults().is_empty()
+    }
+
+    pub(crate) fn call_faults(&self) -> &[CallFault] {
+        if let Some(Mode::CallFaults(faults)) = self.application_mode() { faults } else { &[] }
     }
 
     /// Whether the campaign names a user for some of its nodes.
@@ -103,7 +105,7 @@ impl TrialSpec {
     }
 
     /// The fault that the arguments of `elenchus fault` describe, and how long it lasts.
-    pub(crate) fn requested_fault(&self, words: &[String]) -> Result<(FaultSpec, Option<Span>), String> {
+    pub(crate) fn requested_fault(&self, words: &[String]) -> Result<(Fault, Option<Span>), String> {
         let roles = self.cluster.as_ref().map(|cluster| cluster.role_names()).unwrap_or_default();
         let (fault, lasts) = fault_words::read(words, &self.nodes, &roles)?;
         self.check_preparation(&fault.name().parse()?)?;
@@ -124,7 +126,7 @@ impl TrialSpec {
     }
 
     /// Refuses an unknown target, with the further choices that only a request has.
-    fn check_names(&self, fault: &FaultSpec) -> Result<(), String> {
+    fn check_names(&self, fault: &Fault) -> Result<(), String> {
         let Some(Target::Nodes(named)) = fault.nodes() else { return Ok(()) };
         let known = BTreeSet::from_iter(self.nodes.iter().cloned().chain(self.instances_and_workers()));
         let Some(unknown) = named.iter().find(|name| !known.contains(name)) else { return Ok(()) };
@@ -145,13 +147,11 @@ impl TrialSpec {
                 ));
             }
             _ if Trait::NeedsDisk.is_of(kind.as_str()) && !self.needs_disks() => "simulated disks",
-            _ if *kind == FaultName::Damage && !self.has_fault(kind.clone()) => {
+            _ if *kind == FaultKind::Damage && !self.has_fault(kind.clone()) => {
                 "a watch on the data directories"
             }
-            _ if *kind == FaultName::Resources && !self.has_fault(kind.clone()) => "cgroup controllers",
-            _ if *kind == elenchus_nemeses::upgrade::kind() && !self.has_fault(kind.clone()) => {
-                "a new version"
-            }
+            _ if *kind == FaultKind::Resources && !self.has_fault(kind.clone()) => "cgroup controllers",
+            _ if *kind == FaultKind::Upgrade && !self.has_fault(kind.clone()) => "a new version",
             _ => return Ok(()),
         };
         Err(format!(
@@ -161,16 +161,17 @@ impl TrialSpec {
 }
 
 pub(super) fn can_fail_over(nodes: usize, cluster: Option<&ClusterDescription>) -> bool {
-    nodes > 1 && cluster.is_some_and(|cluster| cluster.has_leader(None))
+    // Among several systems, the leader may not be of the one that got the call.
+    nodes > 1 && cluster.is_some_and(|cluster| cluster.has_leader(None) && cluster.systems().len() < 2)
 }
 
 /// Whether the fault names one of these workers.
-pub(crate) fn is_at_workers(fault: &FaultSpec, workers: &[NodeId]) -> bool {
+pub(crate) fn is_at_workers(fault: &Fault, workers: &[NodeId]) -> bool {
     matches!(fault.nodes(), Some(Target::Nodes(named)) if named.iter().any(|name| workers.contains(name)))
 }
 
 /// Refuses a fault on workers that they cannot have.
-pub(super) fn check_worker_fault(fault: &FaultSpec, workers: &[NodeId]) -> Result<(), String> {
+pub(super) fn check_worker_fault(fault: &Fault, workers: &[NodeId]) -> Result<(), String> {
     match fault.nodes() {
         _ if !is_at_workers(fault, workers) => Ok(()),
         _ if WORKER_FAULTS.iter().all(|kind| kind.as_str() != fault.name()) => {

@@ -1,13 +1,13 @@
 //! Which faults a trial has, and how its seed draws them. The planner has both before it has a plan.
 
-use super::{CommandFault, Members, Testbed, delete_pod, roles};
+use super::{CommandFault, Members, Testbed, roles};
 use crate::settings::quantity::Span;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::Fault;
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::random::Seed;
 use elenchus_nemeses::plan::DrawOptions;
 use elenchus_nemeses::scenario::{Scenario, ScenarioPlan};
-use elenchus_nemeses::{FaultKind, FaultName, ScheduleOptions, TimedFault};
+use elenchus_nemeses::{FaultKind, TimedFault};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl<'p> ChosenFaults<'p> {
     }
 
     /// Every fault that a scenario may inject.
-    pub fn of_scenarios(self) -> impl Iterator<Item = &'p FaultSpec> {
+    pub fn of_scenarios(self) -> impl Iterator<Item = &'p Fault> {
         self.scenarios.into_iter().flat_map(|plan| &plan.scenarios).flat_map(Scenario::faults)
     }
 
@@ -45,8 +45,8 @@ impl<'p> ChosenFaults<'p> {
         let Some(settings) = members.cluster.and_then(|cluster| cluster.kubernetes.as_ref()) else {
             return false;
         };
-        let ends_servers = self.has(&FaultName::Kill.into()) || self.has(&super::operations::stop());
-        self.has(&delete_pod()) || settings.skip_back_off && ends_servers
+        let ends_servers = self.has(&FaultKind::Kill) || self.has(&FaultKind::Stop);
+        self.has(&FaultKind::DeletePod) || settings.skip_back_off && ends_servers
     }
 }
 
@@ -76,16 +76,19 @@ pub(crate) struct Drawing<'p> {
 }
 
 impl Drawing<'_> {
-    /// The options of the first release. `streams`: nodes are connected by a proxy, which only carries streams of bytes.
-    pub fn legacy_options(self, kinds: &[FaultKind], until: Duration, streams: bool) -> ScheduleOptions {
-        ScheduleOptions {
-            faults: kinds.iter().filter_map(FaultKind::standard).collect(),
+    /// The options of the first release, which knew neither roles nor a failover time.
+    pub fn legacy_options(self, kinds: &[FaultKind], until: Duration) -> DrawOptions {
+        DrawOptions {
+            faults: kinds.to_vec(),
             interval: self.interval.0,
             nodes: self.members.nodes.to_vec(),
+            client_nodes: self.members.nodes.to_vec(),
+            roles: Vec::new(),
             seed: self.seed,
             until,
             resets: self.testbed != Testbed::External,
-            streams,
+            confines_damage: false,
+            failover: None,
             // Real systems refuse membership changes during other faults. The simulated cluster must handle them.
             membership_during_partitions: self.testbed.can().virtual_time,
             primaries: self.members.cluster.is_none_or(|cluster| cluster.has_leader(None)),
@@ -93,8 +96,7 @@ impl Drawing<'_> {
     }
 
     pub fn options(self, kinds: &[FaultKind], until: Duration) -> DrawOptions {
-        let mut options = DrawOptions::from(&self.legacy_options(kinds, until, false));
-        options.faults = kinds.to_vec();
+        let mut options = self.legacy_options(kinds, until);
         // A simulated seed must give the trial that it always gave.
         options.confines_damage = !self.testbed.can().virtual_time;
         options.client_nodes = match self.testbed {

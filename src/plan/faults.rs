@@ -1,28 +1,22 @@
 //! The faults of a plan: which kinds it has, and what its seed draws.
 
 use super::{ChosenFaults, CommandFault, Drawing, Testbed, TrialSpec, drawn_time, kinds_with};
-use elenchus_core::fault::FAULT_TIMEOUT;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{FAULT_TIMEOUT, Fault};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
-use elenchus_nemeses::plan::{self, Role};
+use elenchus_nemeses::plan::Role;
 use elenchus_nemeses::scenario::{Scenario, ScenarioPlan};
-use elenchus_nemeses::{FaultKind, FaultName, FaultSchedule, ScheduleOptions, Selection, TimedFault};
+use elenchus_nemeses::{FaultKind, FaultSchedule, Selection, TimedFault};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
-
-/// The kind of the fault `delete-pod`.
-pub(crate) fn delete_pod() -> FaultKind {
-    elenchus_host::kubernetes::DELETE_POD.parse().expect("it is a built-in fault")
-}
 
 impl TrialSpec {
     fn chosen_faults(&self) -> ChosenFaults<'_> {
         ChosenFaults { kinds: &self.nemesis, schedule: &self.schedule, scenarios: self.scenarios.as_ref() }
     }
 
-    fn drawing(&self) -> Drawing<'_> {
+    pub(super) fn drawing(&self) -> Drawing<'_> {
         Drawing {
             testbed: self.testbed(),
             members: self.members(),
@@ -39,8 +33,7 @@ impl TrialSpec {
     }
 
     /// Whether the plan has faults of this kind.
-    pub fn has_fault(&self, kind: impl Into<FaultKind>) -> bool {
-        let kind = kind.into();
+    pub(crate) fn has_fault(&self, kind: FaultKind) -> bool {
         let mut scripted = self.script.iter().flat_map(|script| &script.faults);
         self.chosen_faults().has(&kind)
             || self.is_on_demand(&kind)
@@ -54,7 +47,7 @@ impl TrialSpec {
 
     /// Whether its faults change the files of the nodes' data directories.
     pub(crate) fn changes_files(&self) -> bool {
-        self.needs_disks() || self.has_fault(FaultName::Damage) || self.has_fault(FaultName::Membership)
+        self.needs_disks() || self.has_fault(FaultKind::Damage) || self.has_fault(FaultKind::Membership)
     }
 
     pub(crate) fn has_trait(&self, wanted: Trait) -> bool {
@@ -62,8 +55,7 @@ impl TrialSpec {
     }
 
     /// Whether the user asked for this kind by name or in the schedule, so that it must hit.
-    pub(crate) fn requires_fault(&self, kind: impl Into<FaultKind>) -> bool {
-        let kind = kind.into();
+    pub(crate) fn requires_fault(&self, kind: FaultKind) -> bool {
         let needs_it = |plan: &ScenarioPlan| {
             let required = plan.scenarios.iter().filter(|scenario| plan.required.contains(&scenario.name));
             required.flat_map(Scenario::faults).any(|fault| fault.name() == kind.as_str())
@@ -85,7 +77,7 @@ impl TrialSpec {
     }
 
     /// Every fault that a scenario may inject.
-    pub(crate) fn scenario_faults(&self) -> impl Iterator<Item = &FaultSpec> {
+    pub(crate) fn scenario_faults(&self) -> impl Iterator<Item = &Fault> {
         self.chosen_faults().of_scenarios()
     }
 
@@ -100,7 +92,7 @@ impl TrialSpec {
     }
 
     /// Whether clients must connect through a proxy, for the fault `connections`.
-    pub fn disrupts_connections(&self) -> bool {
+    pub(crate) fn disrupts_connections(&self) -> bool {
         self.has_fault(FaultKind::Connections) || self.application.is_some()
     }
 
@@ -130,14 +122,8 @@ impl TrialSpec {
             + control.map_or(Duration::ZERO, |control| control.fault_timeout(self.nodes.len()))
     }
 
-    /// The options from which the seed draws the faults of this plan. `streams`: nodes are connected by a proxy, which only carries
-    /// streams of bytes.
-    pub(crate) fn schedule_options(&self, streams: bool) -> ScheduleOptions {
-        self.drawing().legacy_options(&self.nemesis, self.scenarios_from(), streams)
-    }
-
     /// The drawn faults: those that the plan lists, or else those of its seed. `streams`: a proxy connects the nodes.
-    pub fn drawn_faults(&self, streams: bool) -> Vec<TimedFault> {
+    pub(crate) fn drawn_faults(&self, streams: bool) -> Vec<TimedFault> {
         let mut faults = match (&self.drawn, &self.nemesis_options) {
             // A kind may have been left out because a host does not allow it.
             (Some(listed), _) => listed.iter().filter(|fault| self.draws(fault)).cloned().collect(),
@@ -150,12 +136,7 @@ impl TrialSpec {
                 self.thin_connection_faults(&mut drawn);
                 drawn
             }
-            (None, None) => {
-                return plan::draw_legacy(&self.schedule_options(streams))
-                    .into_iter()
-                    .map(Into::into)
-                    .collect();
-            }
+            (None, None) => self.drawing().legacy_options(&self.nemesis, self.scenarios_from()).draw_legacy(),
         };
         if streams {
             let allowed = self.nemesis_options.clone().unwrap_or_default();
@@ -172,7 +153,7 @@ impl TrialSpec {
     }
 
     /// The schedule of all faults, drawn and written.
-    pub fn fault_schedule(&self, streams: bool) -> FaultSchedule {
+    pub(crate) fn fault_schedule(&self, streams: bool) -> FaultSchedule {
         // Written faults may reach into the quiet time.
         let until = if self.schedule.is_empty() { self.fault_time() } else { self.time_limit.0 };
         let schedule = FaultSchedule::of(self.drawn_faults(streams), until)
@@ -198,7 +179,7 @@ impl TrialSpec {
     /// The same plan with its drawn faults listed, so that later versions repeat the trial even if they draw others from the
     /// same seed.
     #[must_use]
-    pub fn with_drawn(mut self) -> TrialSpec {
+    pub(crate) fn with_drawn(mut self) -> TrialSpec {
         if self.nemesis_options.is_some() && self.script.is_none() {
             self.drawn = Some(self.drawn_faults(self.isolation == IsolationRequest::Proxy));
         }

@@ -50,7 +50,7 @@ pub fn settings(ssh: &Ssh) -> Settings {
 }
 
 /// How to reach the hosts of these nodes, in their order.
-pub fn accesses(description: &ClusterDescription, nodes: &[NodeId]) -> Result<Vec<Access>, String> {
+pub(crate) fn accesses(description: &ClusterDescription, nodes: &[NodeId]) -> Result<Vec<Access>, String> {
     let destination = |node: &NodeId| {
         let HostAddress { host, user, port, .. } = host_of(description, node)?.clone();
         Ok((node.clone(), Destination { host, user, port }))

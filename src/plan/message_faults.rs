@@ -1,5 +1,4 @@
-//! The message faults of a plan. Those of a script are a key of the plan, because [`Script`](super::script::Script)
-//! is a released type and cannot grow.
+//! The message faults of a plan. One key of the plan has them, whether they are drawn or belong to its script.
 
 use super::TrialSpec;
 use elenchus_core::fault_log::{self, Noted};

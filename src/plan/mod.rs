@@ -8,28 +8,27 @@ mod build;
 mod checker;
 mod chosen_faults;
 mod faults;
-#[doc(hidden)]
 pub mod hosts;
 mod instances;
 pub(crate) mod message_faults;
 pub(crate) mod operations;
-#[doc(hidden)]
-pub mod planner;
+pub(crate) mod planner;
 mod progress;
 pub mod script;
 mod secrets;
+pub(crate) mod steps;
 mod stored;
-pub mod support;
+pub(crate) mod support;
 mod testbed;
 mod workload_options;
 
-pub use crate::settings::{CommandFault, Tolerates};
+pub use crate::settings::CommandFault;
 pub(crate) use application::is_at_workers;
 pub(crate) use audit::AuditSpec;
 pub(crate) use build::this_build;
 pub(crate) use checker::{CheckerProgram, NAME_RULE, is_name};
 pub(crate) use chosen_faults::{ChosenFaults, Drawing, drawn_time, kinds_with};
-pub(crate) use faults::{delete_pod, roles};
+pub(crate) use faults::roles;
 pub(crate) use instances::Members;
 pub(crate) use progress::ProgressSpec;
 pub(crate) use stored::{SETTINGS, store_plan};
@@ -147,6 +146,9 @@ pub struct TrialSpec {
     /// The application, if its command is the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) application: Option<Application>,
+    /// What the trial does with its application.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) steps: Vec<steps::Step>,
     /// The programs that check the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checkers: Vec<CheckerProgram>,
@@ -382,7 +384,7 @@ impl TrialSpec {
     }
 
     /// What its replicas are created from.
-    pub fn node_settings(&self, common: Settings) -> NodeSettings {
+    pub(crate) fn node_settings(&self, common: Settings) -> NodeSettings {
         NodeSettings {
             common,
             bugs: self.bugs.clone(),

@@ -1,7 +1,7 @@
 //! The time limits of the faults that go from node to node: `stop`, `upgrade` and `membership`.
 
 use super::TrialSpec;
-use elenchus_nemeses::{Definition, FaultKind, upgrade};
+use elenchus_nemeses::{Definition, FaultKind};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
 
@@ -12,11 +12,6 @@ pub(crate) const READY_LIMIT: Duration = Duration::from_secs(20);
 /// How long a command of `[cluster.upgrade]` may take.
 pub(crate) const COMMAND_LIMIT: Duration = Duration::from_secs(20);
 
-/// The kind of the fault `stop`.
-pub(crate) fn stop() -> FaultKind {
-    "stop".parse().expect("it is built in")
-}
-
 pub(crate) fn grace_period(cluster: &ClusterDescription) -> Duration {
     cluster.stop_timeout.map_or(GRACE_PERIOD, |timeout| timeout.0)
 }
@@ -25,7 +20,7 @@ impl TrialSpec {
     /// A stored plan may have a command fault of the same name.
     pub(crate) fn has_upgrade(&self) -> bool {
         self.cluster.as_ref().is_some_and(|cluster| cluster.upgrade.is_some())
-            && self.has_fault(upgrade::kind())
+            && self.has_fault(FaultKind::Upgrade)
     }
 
     /// The image to which it upgrades its containers, if it does.
@@ -38,7 +33,7 @@ impl TrialSpec {
 
     /// Whether its faults stop nodes gracefully.
     pub(crate) fn stops_nodes(&self) -> bool {
-        self.has_upgrade() || self.has_fault(stop())
+        self.has_upgrade() || self.has_fault(FaultKind::Stop)
     }
 
     /// How much longer than others such a fault may take, if the plan has one.

@@ -5,7 +5,7 @@
 
 use crate::plan::TrialSpec;
 use elenchus_checkers::{convergence, durability, recovery};
-use elenchus_core::fault::{Cut, Fault, FaultId, Proof, Target};
+use elenchus_core::fault::{Cut, Fault, FaultAction, FaultId, Proof, Target};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::note::NoteKind;
@@ -116,7 +116,7 @@ impl Script {
     }
 
     /// Whether its violation is that the healed cluster does not answer, or accepts no write.
-    pub fn tests_recovery(&self) -> bool {
+    pub(crate) fn tests_recovery(&self) -> bool {
         self.violation.checker == recovery::NAME
     }
 
@@ -210,7 +210,7 @@ fn scripted_fault(span: &Span) -> Option<ScriptedFault> {
 }
 
 fn resolved(mut fault: Fault, proof: &Proof) -> Fault {
-    if let Fault::Partition { cut, .. } = &mut fault {
+    if let FaultAction::Partition { cut, .. } = &mut fault.action {
         *cut = Cut::Links(proof.links.clone());
     }
     if let Some(nodes) = fault.nodes_mut() {

@@ -9,7 +9,7 @@ use super::Testbed;
 use elenchus_core::fault::PacketFault;
 use elenchus_host::local::proxy;
 use elenchus_host::machines::LocalMachines;
-use elenchus_nemeses::{FaultKind, FaultName, Place};
+use elenchus_nemeses::{FaultKind, Place};
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
@@ -45,7 +45,7 @@ pub(crate) struct Feature {
 pub(crate) const FEATURES: &[Feature] = &[
     Feature {
         name: "`strict-disk`",
-        is_on: |testbed| !testbed.can().virtual_time && testbed.method(&FaultName::Disk.into()).is_ok(),
+        is_on: |testbed| !testbed.can().virtual_time && testbed.method(&FaultKind::Disk).is_ok(),
     },
     Feature {
         name: "`final-restart`",
@@ -68,11 +68,6 @@ impl Column {
     pub(crate) fn method(&self, fault: &FaultKind) -> Result<&'static str, &'static str> {
         (fault.definition().support)(self.testbed.place(self.is_root))
     }
-}
-
-/// Whether this fault is possible for nodes that are systemd units; an error says why not.
-pub fn of_units(fault: FaultName) -> Result<(), &'static str> {
-    (FaultKind::from(fault).definition().support)(Place::Units).map(drop)
 }
 
 /// Whether a proxy can inject this packet fault.
@@ -111,10 +106,10 @@ impl Testbed {
     pub(crate) fn probe(self, fault: &FaultKind) -> Result<(), String> {
         let is_bundled = self == Testbed::Bundled;
         // The bundled nodes have their own clock source.
-        if !self.can().local_processes || is_bundled && *fault == FaultName::Clock {
+        if !self.can().local_processes || is_bundled && *fault == FaultKind::Clock {
             return Ok(());
         }
-        probe_machine(fault.as_str()).map_err(|why| match is_bundled && *fault == FaultName::Packets {
+        probe_machine(fault.as_str()).map_err(|why| match is_bundled && *fault == FaultKind::Packets {
             true => format!("{why}; `--isolation proxy` can still delay and throttle connections"),
             false => why,
         })
@@ -131,7 +126,7 @@ impl Testbed {
         fault.definition().without_namespaces?;
         self.method(fault)?;
         // The proxy slows streams down itself and needs nothing of the machine.
-        if *fault == FaultName::Packets { Ok(()) } else { self.probe(fault) }
+        if *fault == FaultKind::Packets { Ok(()) } else { self.probe(fault) }
     }
 }
 
@@ -153,8 +148,8 @@ mod tests {
 
     #[test]
     fn default_faults_are_possible_on_the_bundled_cluster() {
-        for fault in FaultName::DEFAULT {
-            assert!(Testbed::Bundled.available(&fault.into()).is_ok(), "{fault}");
+        for fault in [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Clock] {
+            assert!(Testbed::Bundled.available(&fault).is_ok(), "{fault}");
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::run::compose::{block_on, known_model, project};
 use crate::run::launch;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Project, Refusal};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -16,10 +16,10 @@ pub(crate) fn check(plan: &TrialSpec) -> Result<(), Cause> {
     let Some(description) = plan.cluster.as_ref().filter(|_| plan.testbed().is_in_docker()) else {
         return Ok(());
     };
-    if plan.has_fault(FaultName::Resources) {
+    if plan.has_fault(FaultKind::Resources) {
         once("limits".into(), check_limits)?;
     }
-    if plan.has_fault(FaultName::Pause) || plan.has_fault(FaultName::Resources) {
+    if plan.has_fault(FaultKind::Pause) || plan.has_fault(FaultKind::Resources) {
         once("cgroups".into(), check_cgroups)?;
     }
     if !plan.worker_services().is_empty() {

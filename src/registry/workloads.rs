@@ -117,7 +117,6 @@ impl Registry {
         let mut setup = WorkloadSetup::default();
         setup.prefix = prefix;
         setup.offered = &offered;
-        setup.extensions = super::extensions(plan);
         setup.is_shared =
             plan.testbed().can().shared || plan.cluster.as_ref().is_some_and(|it| it.has_units());
         setup.nodes = &nodes;

@@ -192,7 +192,6 @@ impl<O: Contents + Clone, R: Contents + Clone> Generator<Opaque, Opaque> for Unt
             Action::Client(op) => Action::Client(Opaque::new(op)),
             Action::Inject(id, fault) => Action::Inject(id, fault),
             Action::Heal(id) => Action::Heal(id),
-            Action::Log(text) => Action::Log(text),
         };
         Next::Invoke(slot, action)
     }

@@ -93,7 +93,7 @@ impl<'t> Trial<'t> {
     }
 
     /// Lets clients and probes reach the nodes through this relay.
-    pub fn use_relay(&mut self, relay: Relay) -> Result<(), Failed> {
+    pub(crate) fn use_relay(&mut self, relay: Relay) -> Result<(), Failed> {
         let proxy = ConnectionProxy::start(self.plan.stream("connections")).map_err(Failed::Runtime)?;
         let proxy = if self.plan.disrupts_connections() { proxy } else { proxy.without_faults() };
         self.proxy = Some(Rc::new(proxy.with_dialer(Arc::new(move |node, address| {
@@ -123,13 +123,13 @@ impl<'t> Trial<'t> {
     }
 
     /// Writes the trial's record as it is now.
-    pub fn keep_record(&self) -> Result<(), Failed> {
+    pub(crate) fn keep_record(&self) -> Result<(), Failed> {
         let path = self.folder.join(file::TRIAL);
         files::write_json(&path, &self.record).map_err(|error| Failed::Folder { path, error })
     }
 
     /// Lets the clients of a SQL database record their statements. `began` is time 0 of the history.
-    pub fn log_sql(&mut self, began: Instant) {
+    pub(crate) fn log_sql(&mut self, began: Instant) {
         let Some(sql) = &self.sql else { return };
         let file = File::create(self.folder.join(sql_log::FILE));
         if let Err(error) = file.and_then(|file| sql.start_log(file, began)) {

@@ -6,13 +6,13 @@ use crate::plan::TrialSpec;
 use crate::plan::hosts::host_of;
 use elenchus_core::process::NodeId;
 use elenchus_host::ssh::{Network, NodeNeeds, Route};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
 use regex_automata::meta::Regex;
 use serde_json::json;
 
 /// The faults that select packets by their sender.
-pub(crate) const BY_SENDER: [FaultName; 2] = [FaultName::Partition, FaultName::Packets];
+pub(crate) const BY_SENDER: [FaultKind; 2] = [FaultKind::Partition, FaultKind::Packets];
 
 /// The needs of the plan's nodes, in their order.
 pub(crate) fn needs(plan: &TrialSpec, description: &ClusterDescription) -> Vec<NodeNeeds> {

@@ -1,5 +1,6 @@
 //! What a trial prints when the user interrupts it.
 
+use super::launch::{Company, company};
 use elenchus_host::signals::Listening;
 use std::io;
 use std::pin::Pin;
@@ -7,9 +8,11 @@ use std::pin::Pin;
 /// Resolves when the user wants the trial to end.
 pub(super) type Stop = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Confirms the signal.
+/// Confirms the signal. The scheduler does that for all trials of a series.
 pub(super) fn announce(more: &str) {
-    message!("\nelenchus: interrupted: healing faults and checking the history{more}");
+    if company() == Company::Alone {
+        message!("\nelenchus: interrupted: healing faults and checking the history{more}");
+    }
 }
 
 /// Waits for Ctrl-C until the first value is dropped; called inside the runtime that waits.

@@ -8,39 +8,40 @@
 //! | `finding` | says what a machine lacks |
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | `sharing` | decides how many trials may run at once, by what they are seen to share |
-//! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
-//! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
+//! | `testbed` | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
+//! | `phases`, `script_generator` | what clients and nemesis do, drawn or written out |
 //! | `application` | the same for a command as the workload, with its workers and the faults that it requests |
+//! | `snapshot` | the state from which the trials of an application's hunt start |
 //! | `early`, `headroom` | reasons to end early: a violation, or too little disk space or memory |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `final_operations`, `probe` | send the final reads; try a write after them |
 //! | `live_checks`, `checker_process` | run the checker programs that query the nodes; run any checker program |
 //! | `audit` | then compares the replicas, restarts the nodes, and looks for those that are down |
-//! | [`event_loop`] | invokes operations and faults and records all events |
-//! | [`live`] | clients, nodes and faults in real time |
-//! | [`sim`] | the same in simulated time |
+//! | `event_loop` | invokes operations and faults and records all events |
+//! | `live` | clients, nodes and faults in real time |
+//! | `sim` | the same in simulated time |
 //! | `compose`, `kubernetes` | the containers of a compose file; the pods of a namespace |
 //! | `commands` | faults that a campaign's own commands inject, and the journal that undoes them |
-//! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
+//! | `startup`, `shutdown` | starts the nodes and waits until they are ready; stops them and keeps their logs |
 //! | `earlier_logs` | keeps the logs that a restart would overwrite |
 //! | `redact` | removes the secrets from the logs |
-//! | [`workload`], `any_workload`, [`site`] | workloads without their types; the trial as a user's own system sees it |
-//! | [`client_check`] | starts a cluster only to try its client |
+//! | `workload`, `any_workload`, `site` | workloads without their types; the trial as a user's own system sees it |
+//! | `client_check` | starts a cluster only to try its client |
 //! | `database` | starts a SQL database, or connects to it, only to run a script |
-//! | `interrupt`, [`progress`], `context` | Ctrl-C, the line on the terminal, what all of these share |
+//! | `interrupt`, `progress`, `context` | Ctrl-C, the line on the terminal, what all of these share |
 
 mod any_workload;
 pub(crate) mod application;
 pub(crate) mod audit;
 pub(crate) mod checker_process;
-pub mod client_check;
+pub(crate) mod client_check;
 pub(crate) mod commands;
 pub(crate) mod compose;
 mod context;
 pub(crate) mod database;
 mod earlier_logs;
 pub(crate) mod early;
-pub mod event_loop;
+pub(crate) mod event_loop;
 mod final_operations;
 pub(crate) mod finding;
 mod headroom;
@@ -49,22 +50,23 @@ mod host_ports;
 mod interrupt;
 pub(crate) mod kubernetes;
 pub(crate) mod launch;
-pub mod live;
+pub(crate) mod live;
 pub(crate) mod live_checks;
 pub(crate) mod log_lines;
 mod phases;
 mod private_tmp;
 mod probe;
-pub mod progress;
+pub(crate) mod progress;
 pub(crate) mod redact;
-pub mod script_generator;
+pub(crate) mod script_generator;
 pub(crate) mod sharing;
-pub mod shutdown;
-pub mod sim;
-pub mod site;
+pub(crate) mod shutdown;
+pub(crate) mod sim;
+pub(crate) mod site;
+pub(crate) mod snapshot;
 mod startup;
-pub mod testbed;
-pub mod workload;
+pub(crate) mod testbed;
+pub(crate) mod workload;
 
 pub use testbed::TestbedChoice;
 pub use testbed::simulated::ScriptRun;
@@ -83,6 +85,9 @@ pub enum Failed {
     /// The cluster did not come up.
     #[error("the cluster did not come up: {0}")]
     Setup(String),
+    /// `application.setup` did not succeed.
+    #[error("the set-up failed, so no test has run: {0}")]
+    ApplicationSetup(String),
     /// A node crashed, or did not follow its protocol.
     #[error("{0}")]
     Node(String),

@@ -119,7 +119,7 @@ impl<O: Clone, R> Generator<O, R> for ScriptGenerator<O> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use elenchus_core::fault::Target;
+    use elenchus_core::fault::{FaultAction, Target};
     use elenchus_core::generator::simulate::{End, Perfect, simulate};
     use elenchus_core::process::{NodeId, Process};
     use std::time::Duration;
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn healing_is_tried_again_a_limited_number_of_times() {
-        let kill = Fault::Kill { nodes: Target::Nodes(NodeId::numbered(1)) };
+        let kill = Fault::from(FaultAction::Kill { nodes: Target::Nodes(NodeId::numbered(1)) });
         let acts = vec![(Time::ZERO, Act::Inject(FaultId(1), kill)), (Time(MS), Act::Heal(FaultId(1)))];
         let mut actor: ScriptGenerator<&str> = ScriptGenerator::new(acts, Time::ZERO);
         let mut cx = Context::new(1);
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_healed_after_its_injection_and_the_phase_lasts_as_long_as_the_script() {
-        let fault = Fault::Kill { nodes: Target::Nodes(vec![NodeId::new("n1")]) };
+        let fault = Fault::from(FaultAction::Kill { nodes: Target::Nodes(vec![NodeId::new("n1")]) });
         let acts = vec![(Time(MS), Act::Inject(FaultId(0), fault)), (Time(MS), Act::Heal(FaultId(0)))];
         let lines = run(acts, 90);
         assert!(lines[0] == "1 inject" && lines[1].ends_with("heal") && lines[2] == "90 end", "{lines:?}");

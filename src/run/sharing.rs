@@ -2,7 +2,7 @@
 //! user's own system run side by side only while they are seen to share nothing.
 
 use super::application::workspace;
-use super::launch::{carry_out_traced, process};
+use super::launch::{Company, carry_out_traced, process};
 use crate::plan::{Testbed, TrialSpec};
 use crate::registry::Registry;
 use elenchus_core::fault_traits::Trait;
@@ -79,7 +79,7 @@ impl Parallelism {
     }
 
     /// The most trials that may ever run at once.
-    pub fn jobs_max(self) -> usize {
+    pub(crate) fn jobs_max(self) -> usize {
         self.jobs
     }
 
@@ -88,13 +88,14 @@ impl Parallelism {
         if self.is_unproven() || self.is_refuted() { 1 } else { self.jobs }
     }
 
-    pub fn is_unproven(self) -> bool {
+    pub(crate) fn is_unproven(self) -> bool {
         self.independence == Independence::Unproven
     }
 
     /// The watch for the next trial.
-    pub fn watch(self) -> Watch {
+    pub fn watch(self, company: Company) -> Watch {
         Watch {
+            company,
             is_wanted: matches!(self.independence, Independence::Unproven | Independence::Observed),
             is_beside_others: self.jobs() > 1,
             has_application: false,
@@ -150,8 +151,9 @@ pub(crate) fn unwatchable_faults() -> Vec<String> {
 }
 
 /// Observes one trial, if that is wanted and possible.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Watch {
+    company: Company,
     is_wanted: bool,
     is_beside_others: bool,
     has_application: bool,
@@ -167,33 +169,39 @@ impl Watch {
         directory: &Path,
         is_traced: bool,
     ) -> Result<(), String> {
+        if self.company == Company::Alone || plan.testbed().can().virtual_time {
+            return carry_out_traced(registry, plan, directory, is_traced);
+        }
+        // The process may have died before it could do this.
+        self.start(plan, directory).inspect_err(|_| super::redact::trial(plan, directory))
+    }
+
+    fn start(&mut self, plan: &TrialSpec, directory: &Path) -> Result<(), String> {
+        let run = |temporary: Option<&Path>| {
+            process::start_in(directory, &["--series"], plan.leave_running, temporary)
+        };
         if plan.application.is_some() {
-            let ended = process::start(directory, &["--series"], false);
             self.has_application = true;
             // A trial that has failed may not have come to its application.
-            if ended.is_ok() {
-                self.seen = workspace::sharing(directory);
-            }
-            return ended.inspect_err(|_| super::redact::trial(plan, directory));
+            run(None)?;
+            self.seen = workspace::sharing(directory);
+            return Ok(());
         }
         if !self.is_wanted {
-            return carry_out_traced(registry, plan, directory, is_traced);
+            return run(None);
         }
         // A directory in the trial's own would have too long a path for a Unix socket.
         let temporary = temporary_directory().map_err(|error| format!("cannot create a TMPDIR: {error}"))?;
-        let run = || process::start_in(directory, &[], false, Some(temporary.path()));
-        let ended = if plan.needs_disks() || plan.disrupts_connections() {
-            run()
-        } else {
-            let own = [directory, temporary.path()].map(|path| path.canonicalize().unwrap_or(path.into()));
-            let (ended, seen) = sharing::watch(&own, run);
-            // A trial that has failed may not have come to its writes.
-            if ended.is_ok() || seen != Sharing::Nothing {
-                self.seen = seen;
-            }
-            ended
-        };
-        ended.inspect_err(|_| super::redact::trial(plan, directory))
+        if plan.needs_disks() || plan.disrupts_connections() {
+            return run(Some(temporary.path()));
+        }
+        let own = [directory, temporary.path()].map(|path| path.canonicalize().unwrap_or(path.into()));
+        let (ended, seen) = sharing::watch(&own, || run(Some(temporary.path())));
+        // A trial that has failed may not have come to its writes.
+        if ended.is_ok() || seen != Sharing::Nothing {
+            self.seen = seen;
+        }
+        ended
     }
 }
 
@@ -212,15 +220,17 @@ mod tests {
     fn trials_run_side_by_side_from_the_first_clean_one_until_any_shares_something() {
         let mut parallelism = Parallelism { jobs: 8, independence: Independence::Unproven };
         let having = |seen, watch| Watch { seen, ..watch };
-        assert!(!parallelism.learn(&parallelism.watch()));
+        assert!(!parallelism.learn(&parallelism.watch(Company::Series)));
         assert_eq!(parallelism.jobs(), 1);
-        assert!(!parallelism.learn(&having(Sharing::Nothing, parallelism.watch())));
+        assert!(!parallelism.learn(&having(Sharing::Nothing, parallelism.watch(Company::Series))));
         assert_eq!(parallelism.jobs(), 8);
 
-        let neighbour = having(Sharing::Nothing, parallelism.watch());
-        assert!(parallelism.learn(&having(Sharing::Something("a".into()), parallelism.watch())));
+        let neighbour = having(Sharing::Nothing, parallelism.watch(Company::Series));
+        assert!(
+            parallelism.learn(&having(Sharing::Something("a".into()), parallelism.watch(Company::Series)))
+        );
         assert!(parallelism.learn(&neighbour), "it ran beside the one that shared");
         assert_eq!(parallelism.jobs(), 1);
-        assert!(!parallelism.learn(&parallelism.watch()));
+        assert!(!parallelism.learn(&parallelism.watch(Company::Series)));
     }
 }

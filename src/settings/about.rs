@@ -22,6 +22,8 @@ pub struct About {
     pub version: Vec<String>,
     /// Alternative commands that install the system. They are only shown.
     pub install: Vec<String>,
+    /// The fewest nodes with which a known system works, if one is not enough.
+    nodes_min: Option<NonZeroU8>,
     expect: Option<Expect>,
     trials: Option<NonZeroU8>,
     anomaly: Option<Names>,

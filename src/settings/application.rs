@@ -53,6 +53,9 @@ pub(crate) struct ComposedApplication {
 pub(crate) struct Application {
     /// The program and its arguments; empty for a cluster that only stays up.
     pub command: Vec<String>,
+    /// A shell command that runs once before the workers, and gets no faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
     /// The working directory of the command and the workers.
     pub directory: PathBuf,
     /// How long one run may take.
@@ -64,6 +67,9 @@ pub(crate) struct Application {
     /// The only tests that run, by the names that Elenchus prints; all by default.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<String>,
+    /// Whether selected tests commit, although their framework would roll them back; `true` by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub real_commits: Option<bool>,
     /// The servers outside the trial to which it may speak the system's protocol.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
     pub allow_servers: Vec<String>,
@@ -81,6 +87,9 @@ pub(crate) struct Application {
     /// Whether the command is known to pass a second time against the same cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeatable: Option<bool>,
+    /// How many tests the command runs without faults, for one that has no such run to compare with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tests_min: Option<u64>,
     /// For how long the command is paused after the last call fault, while the workers go on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub patience: Option<Span>,

@@ -48,6 +48,27 @@ pub(crate) fn named(name: &str) -> Option<&'static Entry> {
     ENTRIES.iter().find(|entry| entry.name == name)
 }
 
+/// The known systems of a list with commas. `is_own` says whether a user's program has added a system of that name.
+pub(super) fn listed(names: &str, is_own: &dyn Fn(&str) -> bool) -> Result<Vec<&'static Entry>, String> {
+    let mut entries: Vec<&Entry> = Vec::new();
+    for name in names.split(',').map(str::trim) {
+        let known = if is_own(name) { None } else { named(name) };
+        let Some(entry) = known else {
+            let known = Vec::from_iter(ENTRIES.iter().map(|entry| entry.name));
+            let others = match ALSO_TESTS.iter().find(|(_, other)| *other == name) {
+                Some((entry, _)) => format!("use `{entry}`"),
+                None => super::similar::expected(name, &known),
+            };
+            return Err(format!("only known systems can be combined, and `{name}` is not one: {others}"));
+        };
+        if entries.iter().any(|earlier| earlier.name == name) {
+            return Err(format!("`{name}` is listed twice; a trial has one server of each system"));
+        }
+        entries.push(entry);
+    }
+    Ok(entries)
+}
+
 /// The entries that start their own servers, and so can be planned without further flags.
 #[cfg(test)]
 pub(crate) fn with_servers() -> impl Iterator<Item = &'static Entry> {
@@ -69,32 +90,43 @@ pub(crate) fn parent(entry: &Entry) -> Option<&'static Entry> {
     named(table.get_ref().get("system")?.get_ref().as_str()?)
 }
 
+/// The `kind` of an entry's client.
+pub(crate) fn client_kind(entry: &Entry) -> Option<String> {
+    let table = toml::de::DeTable::parse(entry.campaign()).ok()?.into_inner();
+    super::fields::CLIENT_KIND.get(&table).or_else(|| client_kind(parent(entry)?))
+}
+
 fn unpack(entry: &Entry, directory: &Path) -> io::Result<()> {
     let files = parent(entry).into_iter().chain([entry]).flat_map(|entry| entry.files.iter().copied());
     let files: BTreeMap<&str, &str> = files.collect();
     files.iter().try_for_each(|(name, text)| create(&directory.join(name), text.as_bytes()))
 }
 
-/// The files of an entry in a temporary directory, which is removed with the last clone.
+/// The files of one or more entries in a temporary directory, which is removed with the last clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Unpacked {
-    entry: &'static Entry,
+    entries: Vec<&'static Entry>,
     directory: Arc<Scratch>,
 }
 
 impl Unpacked {
-    pub fn new(entry: &'static Entry) -> io::Result<Unpacked> {
-        let directory = Scratch::new()?;
-        unpack(entry, directory.path())?;
-        Ok(Unpacked { entry, directory: Arc::new(directory) })
+    pub fn new(entries: Vec<&'static Entry>) -> io::Result<Unpacked> {
+        let unpacked = Unpacked { entries, directory: Arc::new(Scratch::new()?) };
+        unpacked.copy_to(unpacked.path())?;
+        Ok(unpacked)
     }
 
     pub fn copy_to(&self, directory: &Path) -> io::Result<()> {
-        unpack(self.entry, directory)
+        match self.entries[..] {
+            [entry] => unpack(entry, directory),
+            // Their files may have the same names.
+            _ => self.entries.iter().try_for_each(|entry| unpack(entry, &directory.join(entry.name))),
+        }
     }
 
-    pub fn name(&self) -> &'static str {
-        self.entry.name
+    /// As `--system` takes it.
+    pub fn name(&self) -> String {
+        Vec::from_iter(self.entries.iter().map(|entry| entry.name)).join(",")
     }
 
     pub fn path(&self) -> &Path {
@@ -104,6 +136,6 @@ impl Unpacked {
 
 impl PartialEq for Unpacked {
     fn eq(&self, other: &Unpacked) -> bool {
-        self.entry.name == other.entry.name
+        self.name() == other.name()
     }
 }

@@ -44,13 +44,13 @@ impl Settings {
     }
 
     /// The table `[log-events]`. It bears on no verdict, so plans do not have it.
-    pub fn log_events(&self) -> impl Iterator<Item = (&String, &str)> {
+    pub(crate) fn log_events(&self) -> impl Iterator<Item = (&String, &str)> {
         let events = self.document.keys.get("log-events").and_then(Value::as_object);
         events.into_iter().flatten().filter_map(|(name, pattern)| Some((name, pattern.as_str()?)))
     }
 
     /// The keys that would have their defaults without their flags.
-    pub fn replacing_defaults(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn replacing_defaults(&self) -> impl Iterator<Item = &str> {
         let names = self.given.iter().map(|(name, _)| &**name);
         names.filter(|name| *name != "seed" && !self.document.inherited.contains_key(*name))
     }

@@ -3,7 +3,7 @@
 use super::CommandFault;
 use elenchus_core::fault::FAULT_TIMEOUT;
 use elenchus_core::quantity::Span;
-use elenchus_core::threads::{LIMIT_MS, THREADS};
+use elenchus_core::threads::LIMIT_MS;
 use elenchus_nemeses::clock::DELTA_MS_MIN;
 use elenchus_nemeses::{FaultKind, FaultSettings};
 use serde::Deserialize;
@@ -87,7 +87,7 @@ impl<'de> Visitor<'de> for TableOf<'_> {
                 "max-duration" => {
                     table.settings.max_duration = Some(table.value::<Within<1, DAY>, _>(key, map)?.0)
                 }
-                "max-delay" if self.0.as_str() == THREADS => {
+                "max-delay" if *self.0 == FaultKind::Threads => {
                     table.settings.max_delay = Some(table.value::<Within<1, LIMIT_MS>, _>(key, map)?.0)
                 }
                 "max-delay" => {

@@ -2,7 +2,7 @@
 
 use super::quantity::Span;
 use super::{Setting, old_keys, schedule};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::Fault;
 use elenchus_core::process::NodeId;
 use serde_json::{Map, Value, json};
 
@@ -36,7 +36,7 @@ pub(crate) fn read(
     words: &[String],
     nodes: &[NodeId],
     roles: &[&str],
-) -> Result<(FaultSpec, Option<Span>), String> {
+) -> Result<(Fault, Option<Span>), String> {
     let (kind, arguments) = words.split_first().ok_or("name a fault, as in `pause n1`")?;
     let (settings, plain): (Vec<&String>, Vec<&String>) =
         arguments.iter().partition(|word| word.contains('='));
@@ -121,7 +121,7 @@ fn set(
 mod tests {
     use super::*;
 
-    fn read_text(text: &str) -> Result<(FaultSpec, Option<Span>), String> {
+    fn read_text(text: &str) -> Result<(Fault, Option<Span>), String> {
         let words = shlex::split(text).unwrap();
         read(&words, &NodeId::numbered(3), &["db"])
     }

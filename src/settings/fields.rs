@@ -4,6 +4,7 @@
 //! type therefore reads as absent here, and is refused when the campaign is read.
 
 use super::layers::{self, Table, Value};
+use elenchus_core::call_fault::CallFault;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -24,6 +25,7 @@ macro_rules! fields {
 fields! {
     NAME: String = "name";
     SYSTEM: String = "system";
+    SYSTEMS: Vec<String> = "system";
     VARIANT: Value = "variant";
     UNSET: Vec<String> = "unset";
     DIRECTORY: String = "campaign-directory";
@@ -36,6 +38,8 @@ fields! {
     LOG_EVENTS: Table = "log-events";
 
     APPLICATION_COMMAND: Vec<String> = "application.command";
+    APPLICATION_SETUP: String = "application.setup";
+    CALL_FAULTS: Vec<CallFault> = "application.call-faults";
     ON_DEMAND: Value = "application.on-demand";
 
     NEMESIS: Value = "nemesis";
@@ -52,6 +56,7 @@ fields! {
 
     PROGRAMS: Vec<String> = "about.program";
     VERSION_COMMAND: Value = "about.version";
+    NODES_MIN: u64 = "about.nodes-min";
     EXPECT: Value = "about.expect";
     SINCE: Table = "about.since";
     CONTAINERS: Table = "containers";
@@ -61,6 +66,7 @@ fields! {
     CLUSTER: Table = "cluster";
     COMMAND: Value = "cluster.command";
     ROLES: Table = "cluster.role";
+    SINGLE_NODES: Table = "cluster.node";
     HOSTS: Vec<String> = "cluster.hosts";
     EXTERNAL: bool = "cluster.external";
     ADDRESSES: Table = "cluster.addresses";

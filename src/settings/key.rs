@@ -123,6 +123,11 @@ impl Key {
         Key { arg: self.arg.value_name(name), ..self }
     }
 
+    /// Lets the flag of a single text be repeated. `take` reads all its values.
+    pub(super) fn repeatable(self, take: fn(&mut Campaign, &ArgMatches, &str)) -> Key {
+        Key { arg: self.arg.action(ArgAction::Append), take, ..self }
+    }
+
     pub(super) fn short(self, letter: char) -> Key {
         Key { arg: self.arg.short(letter), ..self }
     }
@@ -249,6 +254,12 @@ impl<T: Serialize + Clone + Send + Sync + 'static> Shape for Vec<T> {
     fn take(matches: &ArgMatches, name: &str) -> Vec<T> {
         matches.get_many(name).into_iter().flatten().cloned().collect()
     }
+}
+
+/// `--system a --system b` is `--system a,b`.
+pub(super) fn take_systems(campaign: &mut Campaign, matches: &ArgMatches, name: &str) {
+    let systems: Vec<String> = Shape::take(matches, name);
+    campaign.system = (!systems.is_empty()).then(|| systems.join(","));
 }
 
 impl Campaign {

@@ -24,9 +24,9 @@ keys! {
         ///
         /// A known system such as `etcd` (see `elenchus list systems`), `bundled` (the built-in Raft cluster),
         /// `simulated` (the same as --sim) or `memory` (an in-process map, without faults). Omit it if the
-        /// campaign file has a `[cluster]` table.
+        /// campaign file has a `[cluster]` table. A command can have several known systems, as in `postgres,redis`.
         pub system: Option<String>, value("SYSTEM"), usually("bundled"), effect(Effect::None),
-            see("../guides/systems.md");
+            repeatable(super::key::take_systems), see("../guides/systems.md");
 
         /// Node count or names
         ///

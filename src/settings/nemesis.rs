@@ -257,7 +257,7 @@ mod tests {
     use crate::settings::Campaign;
     use elenchus_core::fault::Shape;
     use elenchus_nemeses::target::Reach;
-    use elenchus_nemeses::{FaultName, KindOptions};
+    use elenchus_nemeses::{FaultKind, KindOptions};
 
     #[track_caller]
     fn read(text: &str) -> (String, Vec<(FaultKind, KindOptions)>) {
@@ -290,9 +290,8 @@ mod tests {
 
     #[test]
     fn a_table_asks_for_its_kind() {
-        let shapes =
-            (FaultName::Partition.into(), KindOptions::Shapes(vec![Shape::Halves, Shape::Primaries]));
-        let targets = (FaultName::Kill.into(), KindOptions::Targets(vec![Reach::Minority]));
+        let shapes = (FaultKind::Partition, KindOptions::Shapes(vec![Shape::Halves, Shape::Primaries]));
+        let targets = (FaultKind::Kill, KindOptions::Targets(vec![Reach::Minority]));
         let partition = "[nemesis.partition]\nshapes = [\"halves\", \"primaries\"]\n";
         assert_eq!(read(partition), ("partition".into(), vec![shapes.clone()]));
         let both = format!("{partition}[nemesis.kill]\ntargets = [\"minority\"]\n[nemesis.pause]\n");

@@ -55,13 +55,24 @@ impl Source {
         let variants =
             self.variants.iter().filter_map(|(name, keys)| Some((name, keys.get_ref().as_table()?)));
         let variants: Vec<_> = variants.map(|(name, keys)| (name, layers::leaves(keys))).collect();
+        let of_base = layers::leaves(&self.base);
         let mut rows = Vec::new();
         for (key, value) in layers::leaves(&merged.table) {
             let variant =
                 variants.iter().find(|(_, keys)| keys.iter().any(|(_, it)| it.span() == value.span()));
             let variant = variant.map(|(name, _)| format!(", variant {name}")).unwrap_or_default();
-            let flag =
-                || if merged.set_keys.contains(&key) { "--set".into() } else { Selection::flag_of(&key) };
+            // The values of several systems have lost their positions when they were joined.
+            let is_of_members = !self.members.is_empty()
+                && of_base.iter().any(|(own_key, own)| *own_key == key && same_value(own, value));
+            let flag = || {
+                if merged.set_keys.contains(&key) {
+                    "--set".into()
+                } else if is_of_members {
+                    "--system".into()
+                } else {
+                    Selection::flag_of(&key)
+                }
+            };
             let origin = self.place(value.span().start).map_or_else(flag, |it| it + &variant);
             let value = find(&hidden, &key).map(toml_text::inline).unwrap_or_default();
             rows.push((format!("{key} = {}", value.replace('\n', "\\n")), origin));
@@ -84,6 +95,10 @@ impl Source {
         );
         rows
     }
+}
+
+fn same_value(one: &layers::Value, other: &layers::Value) -> bool {
+    layers::read::<Value>(one.clone()).ok() == layers::read::<Value>(other.clone()).ok()
 }
 
 /// The value of a dotted key, whose parts may contain dots too.

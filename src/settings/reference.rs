@@ -33,6 +33,7 @@ fn row(key: &Key) -> String {
     let value = key.arg.get_value_names().map_or("BOOL", |names| names[0].as_str());
     let (kind, empty) = match (key.arg.get_action(), value) {
         (ArgAction::SetTrue, _) | (_, "BOOL") => ("boolean".into(), "`false`"),
+        (_, "SYSTEM") => ("string or list".into(), "none"),
         (ArgAction::Append, _) => ("list".into(), "`[]`"),
         _ if !words.is_empty() => (words.join(", "), "none"),
         _ => (type_of(value).to_owned(), "none"),

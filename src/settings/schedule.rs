@@ -1,13 +1,12 @@
 //! Faults at given times: the `[[schedule]]` tables of a campaign file.
 //!
-//! A table has a time, a duration and a [`FaultSpec`], which may be abbreviated: `nodes = "all"`, `cut = "n1|n2,n3"`,
+//! A table has a time, a duration and a [`Fault`], which may be abbreviated: `nodes = "all"`, `cut = "n1|n2,n3"`,
 //! `bump = "-60s"`. It is read twice: with the file, so that errors name line and key, and when the trial is planned, since
 //! only then the nodes are known. Whether the system allows a fault is the planner's question.
 
 use super::old_keys;
 use crate::settings::quantity::{Bytes, Span};
-use elenchus_core::fault::{Cut, Link, Shape, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Cut, Fault, Link, Shape, Target};
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::{Definition, FaultKind, TimedFault};
 use serde::de::{self, Deserializer};
@@ -98,7 +97,7 @@ fn millis(span: Duration) -> u64 {
 
 /// Refuses faults without targets, and targets that are not nodes. The error offers any `placeholders` too.
 pub(crate) fn check_targets(
-    fault: &FaultSpec,
+    fault: &Fault,
     nodes: &[NodeId],
     instances: &[NodeId],
     placeholders: &[&str],
@@ -147,7 +146,7 @@ fn join(nodes: &[NodeId]) -> String {
 }
 
 /// Reads a fault. Without `nodes` only its form is checked, and `all` and `*` mean no nodes.
-pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec, String> {
+pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<Fault, String> {
     let mut entries = words.iter();
     let (Some((name, Value::Table(body))), None) = (entries.next(), entries.next()) else {
         return Err(
@@ -158,7 +157,7 @@ pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec,
     if let Some(role @ Value::String(_)) = body.get_mut("roles") {
         *role = Value::Array(vec![role.clone()]);
     }
-    // `plan.json` has a command fault as `{ command = { name = "compact" } }`, and a later kind likewise.
+    // `plan.json` has a command fault as `{ command = { name = "compact" } }`.
     let name = match name.parse::<FaultKind>() {
         _ if name == "command" => name.as_str(),
         Ok(FaultKind::Command(_)) => {
@@ -171,15 +170,9 @@ pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec,
             body.insert("name".into(), name.as_str().into());
             "command"
         }
-        Ok(kind) if is_later(&kind, &body) => {
-            if body.insert("name".into(), name.as_str().into()).is_some() {
-                return Err(format!("`{name}` does not take `name`"));
-            }
-            "other"
-        }
         known => known.map(|_| name.as_str())?,
     };
-    // A `FaultSpec` knows `mode` by its old name.
+    // A `Fault` knows `mode` by its old name.
     let stored_mode = old_keys::of_mode(name);
     if let Some(old) = stored_mode
         && let Some(mode) = body.remove("mode")
@@ -189,17 +182,10 @@ pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec,
     }
     let whole = Table::from_iter([(name.to_owned(), Value::Table(body))]);
     // The rest of the message is an excerpt of a file that does not exist.
-    FaultSpec::deserialize(Value::Table(whole)).map_err(|error| match stored_mode {
+    Fault::deserialize(Value::Table(whole)).map_err(|error| match stored_mode {
         Some(old) => error.message().replace(&format!("`{old}`"), "`mode`"),
-        None if name == "other" => error.message().replace("`name`, ", ""),
-        None => error.message().to_owned(),
+        None => error.message().replace("`within_ms`", "`within`"),
     })
-}
-
-/// Whether the released type of faults cannot express this one.
-fn is_later(kind: &FaultKind, body: &Table) -> bool {
-    matches!(kind, FaultKind::Other { .. })
-        || *kind == elenchus_nemeses::FaultName::Membership && body.contains_key("mode")
 }
 
 fn fault_on_nodes(body: &Table, nodes: Option<&[NodeId]>) -> Result<Table, String> {
@@ -408,16 +394,14 @@ fn shape(links: &[Link], nodes: &[NodeId]) -> Shape {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use elenchus_core::fault::{ClockFault, Fault, Limit, PacketFault};
-    use elenchus_core::fault::{DiskFault, Loss};
-    use elenchus_nemeses::ScheduledFault;
+    use elenchus_core::fault::{ClockFault, DiskFault, Fault, FaultAction, Limit, Loss, PacketFault};
 
     #[derive(Debug, Deserialize)]
     struct File {
         schedule: Vec<Written>,
     }
 
-    fn read_one(text: &str) -> Result<ScheduledFault, String> {
+    fn read_one(text: &str) -> Result<TimedFault, String> {
         let text = format!("[[schedule]]\n{text}\n");
         let file: File = toml::from_str(&text).map_err(|error| error.to_string())?;
         let nodes = NodeId::numbered(3);
@@ -426,8 +410,7 @@ mod tests {
                 text[..refused.at].lines().count().max(1) + usize::from(text[..refused.at].ends_with('\n'));
             format!("line {line}: {}", refused.what)
         };
-        let timed = file.schedule[0].to_timed_fault(&nodes, &[], Duration::from_secs(20)).map_err(refused)?;
-        Ok(ScheduledFault::all_of(vec![timed]).remove(0))
+        file.schedule[0].to_timed_fault(&nodes, &[], Duration::from_secs(20)).map_err(refused)
     }
 
     #[track_caller]
@@ -442,7 +425,9 @@ mod tests {
     }
 
     fn pairs(fault: &Fault) -> Vec<String> {
-        let Fault::Partition { cut: Cut::Links(links), .. } = fault else { panic!("links were to be cut") };
+        let FaultAction::Partition { cut: Cut::Links(links), .. } = &fault.action else {
+            panic!("links were to be cut")
+        };
         links.iter().map(|link| format!("{}>{}", link.from, link.to)).collect()
     }
 
@@ -465,16 +450,20 @@ mod tests {
             ("\"primaries\"", Target::Primaries),
             ("{ nodes = [\"n1\"] }", nodes(&["n1"])),
         ] {
-            assert_eq!(fault(&format!("{{ pause = {{ nodes = {text} }} }}")), Fault::Pause { nodes: target });
+            assert_eq!(
+                fault(&format!("{{ pause = {{ nodes = {text} }} }}")),
+                Fault::from(FaultAction::Pause { nodes: target })
+            );
         }
     }
 
     #[test]
     fn clocks_are_set_by_durations() {
-        let skew = |text: &str| match fault(&format!("{{ clock = {{ nodes = \"n1\", skew = {text} }} }}")) {
-            Fault::Clock { skew, .. } => skew,
-            other => panic!("{other:?}"),
-        };
+        let skew =
+            |text: &str| match fault(&format!("{{ clock = {{ nodes = \"n1\", skew = {text} }} }}")).action {
+                FaultAction::Clock { skew, .. } => skew,
+                other => panic!("{other:?}"),
+            };
         assert_eq!(skew("{ bump = \"-60s\" }"), ClockFault::Bump { delta_ms: -60_000 });
         assert_eq!(skew("{ bump = { delta_ms = 5 } }"), ClockFault::Bump { delta_ms: 5 });
         assert_eq!(
@@ -486,20 +475,29 @@ mod tests {
 
     #[test]
     fn packets_disks_and_limits_are_written_with_their_units() {
-        let trouble =
-            |text: &str| match fault(&format!("{{ packets = {{ nodes = \"n1\", mode = {text} }} }}")) {
-                Fault::Packets { trouble, .. } => trouble,
-                other => panic!("{other:?}"),
-            };
+        let trouble = |text: &str| match fault(&format!(
+            "{{ packets = {{ nodes = \"n1\", mode = {text} }} }}"
+        ))
+        .action
+        {
+            FaultAction::Packets { trouble, .. } => trouble,
+            other => panic!("{other:?}"),
+        };
         assert_eq!(trouble("{ delay = \"50ms\" }"), PacketFault::Delay { ms: 50, jitter_ms: 0 });
         let both = trouble("{ delay = { time = \"50ms\", jitter = \"5ms\" } }");
         assert_eq!(both, PacketFault::Delay { ms: 50, jitter_ms: 5 });
         assert_eq!(trouble("{ loss = \"30%\" }"), PacketFault::Loss { percent: 30 });
-        let power = Fault::Power { nodes: Target::Primaries, loss: Loss::Torn };
+        let power = Fault::from(FaultAction::Power { nodes: Target::Primaries, loss: Loss::Torn });
         assert_eq!(fault("{ power = { nodes = \"primaries\", loss = \"torn\" } }"), power);
-        let slow = Fault::Disk { nodes: Target::Primaries, ailment: DiskFault::SlowSync { ms: 20 } };
+        let slow = Fault::from(FaultAction::Disk {
+            nodes: Target::Primaries,
+            ailment: DiskFault::SlowSync { ms: 20 },
+        });
         assert_eq!(fault("{ disk = { nodes = \"primaries\", mode = { slow-sync = \"20ms\" } } }"), slow);
-        let little = Fault::Resources { nodes: Target::Primaries, limit: Limit::Memory { mib: 64 } };
+        let little = Fault::from(FaultAction::Resources {
+            nodes: Target::Primaries,
+            limit: Limit::Memory { mib: 64 },
+        });
         assert_eq!(
             fault("{ resources = { nodes = \"primaries\", limit = { memory = \"64MiB\" } } }"),
             little
@@ -511,13 +509,13 @@ mod tests {
         let both = ["n1>n2", "n1>n3", "n2>n1", "n3>n1"];
         let one = fault("{ partition = { cut = \"n1|n2,n3\" } }");
         assert_eq!(pairs(&one), both);
-        assert!(matches!(one, Fault::Partition { shape: Shape::One, .. }), "{one:?}");
+        assert!(matches!(one.action, FaultAction::Partition { shape: Shape::One, .. }), "{one:?}");
         assert_eq!(pairs(&fault("{ partition = { cut = \"n1 | *\" } }")), both);
         let way = fault("{ partition = { cut = \"n1>n2,n3\" } }");
         assert_eq!(pairs(&way), ["n1>n2", "n1>n3"]);
-        assert!(matches!(way, Fault::Partition { shape: Shape::OneWay, .. }));
+        assert!(matches!(way.action, FaultAction::Partition { shape: Shape::OneWay, .. }));
         let bridge = fault("{ partition = { cut = \"n1|n3\" } }");
-        assert!(matches!(bridge, Fault::Partition { shape: Shape::Bridge, .. }));
+        assert!(matches!(bridge.action, FaultAction::Partition { shape: Shape::Bridge, .. }));
         assert_eq!(pairs(&fault("{ partition = { cut = \"n1|n2|n3\" } }")).len(), 6);
         let links = "{ partition = { cut = { links = [{ from = \"n1\", to = \"n2\" }] } } }";
         assert_eq!(pairs(&fault(links)), ["n1>n2"]);
@@ -557,12 +555,12 @@ mod tests {
     #[test]
     fn a_single_node_cannot_be_partitioned() {
         let [one, two] = [1, 2].map(NodeId::numbered);
-        let leaders = Fault::Partition {
+        let leaders = Fault::from(FaultAction::Partition {
             shape: Shape::Primaries,
             cut: Cut::Primaries { companions: vec![] },
             manner: elenchus_core::fault::CutMode::Drop,
-        };
-        let leaders = leaders.into();
+        });
+
         assert!(check_targets(&leaders, &one, &[], &[]).unwrap_err().contains("two nodes"));
         assert_eq!(check_targets(&leaders, &two, &[], &[]), Ok(()));
     }

@@ -80,14 +80,19 @@ pub(crate) struct Selection {
     #[arg(long, value_name = "VARIABLE")]
     session_token_env: Option<String>,
 
-    /// The application's command and workers, which only some subcommands take.
+    /// The application's command, set-up and workers, which only some subcommands take.
     #[arg(skip)]
     pub command: Vec<String>,
+    #[arg(skip)]
+    pub setup: Option<String>,
     #[arg(skip)]
     pub workers: Vec<String>,
     /// Whether the subcommand is `up`.
     #[arg(skip)]
     pub is_up: bool,
+    /// Whether it is `hunt`, which gives a command call faults.
+    #[arg(skip)]
+    pub is_hunt: bool,
 }
 
 fn host(text: &str) -> Result<String, String> {
@@ -183,6 +188,7 @@ impl Selection {
         let own = own.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
         let own = own.chain(self.image.iter().map(|image| ("--image", image.to_string())));
         let own = own.chain(self.set.iter().map(|setting| ("--set", setting.to_string())));
+        let own = own.chain(self.setup.iter().map(|command| ("--setup", command.clone())));
         let own = own.chain(self.workers.iter().map(|command| ("--worker", command.clone())));
         own.chain(self.client().map(|(flag, _, value)| (flag, value.clone()))).collect()
     }

@@ -7,6 +7,7 @@ use super::about::Variant;
 use super::application::ComposedApplication;
 use super::catalogue::{self, Unpacked};
 use super::layers::{self, Table};
+use super::merge::Member;
 use super::selection::Selection;
 use super::{Campaign, CampaignError, fields, old_keys};
 use crate::files::text_file;
@@ -30,6 +31,8 @@ pub(crate) struct Source {
     files: Vec<File>,
     pub(super) has_file: bool,
     pub(super) entry: Option<Unpacked>,
+    /// The systems of which that entry consists, if there are several.
+    pub(super) members: Vec<Member>,
     /// Whether the file names that entry.
     pub(super) names_entry: bool,
     /// The entry, or else the file.
@@ -113,12 +116,18 @@ impl Source {
             let absolute = std::path::absolute(path).map_err(unreadable)?;
             source.directory = absolute.parent().map_or_else(PathBuf::new, Path::to_path_buf);
         }
+        if let Some(list) = fields::SYSTEMS.get(&source.base) {
+            fields::SYSTEM.set(&mut source.base, list.join(","));
+        }
         let named = fields::SYSTEM.get(&source.base);
         let system = system.or(named.as_deref()).filter(|name| !is_own(name));
-        if let Some(entry) = system.and_then(catalogue::named) {
-            source.names_entry = named.as_deref() == Some(entry.name);
+        if let Some(list) = system.filter(|names| names.contains(',')) {
+            let entries = catalogue::listed(list, is_own);
+            source.add_members(entries.map_err(|why| CampaignError::Invalid(format!("system: {why}")))?)?;
+        } else if let Some(entry) = system.and_then(catalogue::named) {
             source.add_entry(entry)?;
         }
+        source.names_entry = source.entry.is_some() && named.as_deref() == system;
         let variants = [&mut source.base, &mut source.overlay].map(|layer| fields::VARIANT.remove(layer));
         for variants in variants.into_iter().flatten() {
             source.add_variants(variants)?;
@@ -160,7 +169,7 @@ impl Source {
     pub fn unplaced(&self, selection: &Selection) -> Option<(&'static str, Compose)> {
         // A file that `init NAME` wrote has the system's name.
         let system = match &self.entry {
-            Some(entry) => entry.name(),
+            Some(entry) => catalogue::named(&entry.name())?.name,
             None if fields::COMPOSE.is_set(&self.base) => return None,
             None => catalogue::named(&fields::NAME.get(&self.base)?)?.name,
         };
@@ -206,12 +215,29 @@ impl Source {
     }
 
     fn add_entry(&mut self, entry: &'static Entry) -> Result<(), CampaignError> {
-        let unpacked = Unpacked::new(entry).map_err(|error| {
-            let name = entry.name;
-            CampaignError::Invalid(format!(
-                "cannot write the files of `{name}` to a temporary directory: {error}"
-            ))
-        })?;
+        let unpacked = unpack(vec![entry])?;
+        let mut table = self.parse_entry(entry)?;
+        if self.has_file {
+            layers::anchor(&mut table, &unpacked.path().to_string_lossy());
+        }
+        self.put_below_file(table, unpacked);
+        Ok(())
+    }
+
+    fn add_members(&mut self, entries: Vec<&'static Entry>) -> Result<(), CampaignError> {
+        let unpacked = unpack(entries.clone())?;
+        for entry in entries {
+            let mut table = self.parse_entry(entry)?;
+            fields::VARIANT.remove(&mut table);
+            layers::anchor(&mut table, &unpacked.path().join(entry.name).to_string_lossy());
+            self.members.push(Member { name: entry.name, entry: table, binary: None, version: None });
+        }
+        self.put_below_file(self.combined()?, unpacked);
+        Ok(())
+    }
+
+    /// The campaign of an entry, above the one that it builds on.
+    fn parse_entry(&mut self, entry: &Entry) -> Result<Table, CampaignError> {
         let mut parse =
             |entry: &Entry| self.parse(format!("the entry `{}`", entry.name).into(), entry.campaign());
         let mut table = parse(entry)?;
@@ -221,14 +247,16 @@ impl Source {
             layers::apply(&mut parent, table, &Table::new()).map_err(|error| self.invalid(error))?;
             table = parent;
         }
-        match self.has_file {
-            false => self.directory = unpacked.path().into(),
-            true => layers::anchor(&mut table, &unpacked.path().to_string_lossy()),
+        Ok(table)
+    }
+
+    fn put_below_file(&mut self, table: Table, unpacked: Unpacked) {
+        if !self.has_file {
+            self.directory = unpacked.path().into();
         }
         self.overlay = std::mem::replace(&mut self.base, table);
         fields::SYSTEM.remove(&mut self.overlay);
         self.entry = Some(unpacked);
-        Ok(())
     }
 
     fn add_variants(&mut self, value: layers::Value) -> Result<(), CampaignError> {
@@ -254,9 +282,9 @@ impl Source {
                     };
                     return Err(self.invalid((key.span().start, format!("variant.{name}: {what}"))));
                 }
-                let system = self.entry.as_ref().map_or("", Unpacked::name);
+                let system = self.entry.as_ref().map(Unpacked::name).unwrap_or_default();
                 layers::retain(&mut self.variants, |name| {
-                    !variants.contains_key(name) || catalogue::is_extended(system, name)
+                    !variants.contains_key(name) || catalogue::is_extended(&system, name)
                 });
                 layers::merge(&mut self.variants, variants);
             }
@@ -271,6 +299,10 @@ impl Source {
 
     /// The text that a trial keeps: the user's file, or else the entry.
     pub fn text(&self) -> Option<&str> {
+        // No text describes several entries together, but the trial's merged settings do.
+        if !self.has_file && !self.members.is_empty() {
+            return None;
+        }
         self.files.first().map(|file| file.padded)
     }
 
@@ -343,6 +375,15 @@ impl Source {
         error.set_input(Some(file.padded));
         quoting(file.name.clone(), file.padded, error)
     }
+}
+
+fn unpack(entries: Vec<&'static Entry>) -> Result<Unpacked, CampaignError> {
+    let name = entries[0].name;
+    Unpacked::new(entries).map_err(|error| {
+        CampaignError::Invalid(format!(
+            "cannot write the files of `{name}` to a temporary directory: {error}"
+        ))
+    })
 }
 
 /// An error that quotes a line of a file. No plan will be made from which its secrets could be learned.

@@ -22,7 +22,7 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json kubernetes.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
     log-sizes.jsonl trace trace/*.jsonl system/** compose compose/* logs logs/*/** data data/*/** \
-    trace/*.jsonl.gz .early-violation audit.json live-checks.json redacted.json control control/socket";
+    trace/*.jsonl.gz .early-violation audit.json live-checks.json redacted.json confirmation.json control control/socket";
 
 /// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
 pub(crate) fn has_own_plan(directory: &Path) -> bool {

@@ -100,7 +100,7 @@ fn visible_label(label: &str) -> String {
 }
 
 /// The result of a trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Ending {
     /// No violation was found.
@@ -108,6 +108,7 @@ pub enum Ending {
     /// Not decided.
     Unknown,
     /// The trial itself failed.
+    #[default]
     Broken,
     /// A violation was found.
     Invalid,

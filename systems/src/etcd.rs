@@ -45,6 +45,11 @@ pub const CAPABILITIES: &[Capability] = &[
     Capability::Lock,
     Capability::Fencing,
     Capability::Watch,
+    Capability::Revisions,
+    Capability::OldRevisions,
+    Capability::Compaction,
+    Capability::Streams,
+    Capability::Lease,
 ];
 
 /// Opens clients of an etcd cluster.

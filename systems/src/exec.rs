@@ -14,7 +14,6 @@
 //! | `client` | one connection, in either kind of process |
 //! | `protocol` | encodes requests and decodes answers |
 
-#[doc(hidden)]
 pub mod capabilities;
 mod client;
 mod launcher;
@@ -23,7 +22,7 @@ pub(crate) mod options;
 pub(crate) mod process;
 pub(crate) mod protocol;
 
-pub use client::ExecClient;
+pub(crate) use client::ExecClient;
 
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector};
@@ -62,7 +61,6 @@ pub struct Program {
 
 /// What Elenchus adds to the log of a client program that has failed, before its exit status. Only this shows a fatal
 /// signal, and that an exception was not caught.
-#[doc(hidden)]
 pub const EXIT_LINE: &str = "elenchus: the client failed: ";
 
 impl Program {

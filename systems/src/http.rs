@@ -5,6 +5,7 @@ pub(crate) mod session;
 
 use crate::proxy::Endpoint;
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::HeaderMap;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::http::request::Builder;
@@ -38,7 +39,7 @@ pub struct Message<'a> {
 }
 
 /// The header of a JSON body.
-pub const JSON: (&str, &str) = ("content-type", "application/json");
+pub(crate) const JSON: (&str, &str) = ("content-type", "application/json");
 
 /// An answer that is read line by line.
 #[derive(Debug)]
@@ -53,8 +54,17 @@ pub struct Lines {
 pub struct Answer {
     /// The status code.
     pub status: u16,
+    /// The headers.
+    pub headers: HeaderMap,
     /// The body.
     pub body: Bytes,
+}
+
+impl Answer {
+    /// The header of this name, if it is text.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
 }
 
 /// Why there is no answer.
@@ -129,10 +139,10 @@ impl Connection {
 }
 
 async fn read_whole(response: Response<Incoming>) -> Result<Answer, RequestError> {
-    let status = response.status().as_u16();
-    let body = Limited::new(response.into_body(), ANSWER_MAX).collect().await;
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, ANSWER_MAX).collect().await;
     let body = body.map_err(|error| RequestError::Doubt(error.to_string()))?;
-    Ok(Answer { status, body: body.to_bytes() })
+    Ok(Answer { status: head.status.as_u16(), headers: head.headers, body: body.to_bytes() })
 }
 
 impl Lines {
@@ -173,7 +183,7 @@ impl Drop for Connection {
 
 /// Splits a URL into `host:port` and path. Only `http://` is supported: trials use only networks of the
 /// testbed.
-pub fn split_url(url: &str) -> Result<(String, String), String> {
+pub(crate) fn split_url(url: &str) -> Result<(String, String), String> {
     let rest = url.strip_prefix("http://").ok_or_else(|| format!("{url}: a URL must begin with http://"))?;
     let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
     if host.is_empty() {

@@ -22,10 +22,8 @@
 //! | [`simulated`] | the bundled cluster's nodes in virtual time |
 
 #[cfg(unix)]
-#[doc(hidden)]
 pub mod antithesis;
 pub mod bundled;
-#[doc(hidden)]
 pub mod catalogue;
 pub mod conformance;
 mod consul;
@@ -36,7 +34,6 @@ pub mod http;
 mod http_client;
 mod lease;
 pub mod memory;
-#[doc(hidden)]
 pub mod proxy;
 mod redis;
 mod s3;

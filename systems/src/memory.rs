@@ -3,7 +3,6 @@
 //! It replaces a cluster in tests and benchmarks. Requests are executed at once on the thread of the event
 //! loop, so every history is linearizable.
 
-#[doc(hidden)]
 pub mod coordination;
 mod locks;
 mod transactions;
@@ -36,6 +35,11 @@ pub const CAPABILITIES: &[Capability] = &[
     Capability::Lock,
     Capability::Fencing,
     Capability::Watch,
+    Capability::Revisions,
+    Capability::OldRevisions,
+    Capability::Compaction,
+    Capability::Streams,
+    Capability::Lease,
 ];
 
 /// Opens clients of one map.

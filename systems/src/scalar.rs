@@ -5,10 +5,6 @@ use serde_json::Value;
 
 const EXPECTED: &str = "expected a string, a boolean or an integer";
 
-pub(crate) fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    optional_text(deserializer)?.ok_or_else(|| Error::custom(EXPECTED))
-}
-
 pub(crate) fn optional_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     match Value::deserialize(deserializer)? {
         Value::Null => Ok(None),

@@ -35,8 +35,15 @@ use session::{CONNECT_MAX, Server, Session};
 use std::slice;
 use std::time::Duration;
 
-const CAPABILITIES: &[Capability] =
-    &[Capability::Kv, Capability::Peek, Capability::Txn, Capability::Lock, Capability::Fencing];
+const CAPABILITIES: &[Capability] = &[
+    Capability::Kv,
+    Capability::Peek,
+    Capability::Txn,
+    Capability::Lock,
+    Capability::Fencing,
+    Capability::Revisions,
+    Capability::Lease,
+];
 
 /// A session drops a connection that is silent for 2/5 of the session timeout. With this one, a
 /// request to a paused node usually lasts until the operation's own timeout.

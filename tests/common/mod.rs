@@ -8,6 +8,7 @@ pub mod needs;
 pub mod parallel;
 pub mod ports;
 pub mod sample;
+pub mod steps;
 pub mod verdicts;
 
 use serde_json::Value;
@@ -155,6 +156,13 @@ client = {{ kind = "exec", command = ["python3", "{client}"] }}
         store = store.display(),
         client = client.display()
     )
+}
+
+/// The same campaign without its schedule.
+pub fn unscheduled_detached(option: &str) -> String {
+    let campaign = detached("", option);
+    let (keys, rest) = campaign.split_once("[[schedule]]").expect("it has one");
+    format!("{keys}{}", &rest[rest.find("[cluster]").expect("it has one")..])
 }
 
 /// The proofs of all faults of this kind, and whether each shows a hit.

@@ -90,6 +90,22 @@ pub fn lacks_zookeeper_driver(campaign: &str) -> bool {
     !has_jar || !is_here("javac")
 }
 
+/// Whether the server `what` has these files and, for root, the user that must run it. Debian splits a server into
+/// packages, so one of them does not imply the others. If not, prints that the caller's test is skipped.
+#[track_caller]
+pub fn has_server(what: &str, files: &[impl AsRef<Path>], user: &str) -> bool {
+    if let Some(file) = files.iter().map(AsRef::as_ref).find(|file| !file.is_file()) {
+        skip(what, &format!("{} is not there", file.display()));
+        return false;
+    }
+    let id = |user: &[&str]| Command::new("id").arg("-u").args(user).output().expect("`id` starts");
+    if id(&[]).stdout == b"0\n" && !id(&[user]).status.success() {
+        skip(what, &format!("there is no user `{user}`"));
+        return false;
+    }
+    true
+}
+
 /// The path of a program in `PATH`. If it is missing, prints that the caller's test is skipped.
 #[track_caller]
 pub fn find(program: &str) -> Option<PathBuf> {

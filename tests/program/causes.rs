@@ -126,7 +126,12 @@ fn gate_only_a_hunt_names_the_cause_of_a_loss_and_retest_confirms_its_fix() {
 
     fs::copy(store.0.join("store/latest/shrunk/shrunk.toml"), store.0.join("regression.toml"))
         .expect("a result");
-    expect(&store, "retest regression.toml --binary /bin/true", 254, &["names its programs by their paths"]);
+    expect(
+        &store,
+        "retest regression.toml --binary /bin/true",
+        254,
+        &["names that program only by its path"],
+    );
     expect(&store, "retest regression.toml", 1, &["still finds a violation"]);
     expect(&store, "retest regression.toml --set cluster.env.MODE=fixed", 0, &["with the bug still there."]);
     nothing_left(&store);

@@ -5,6 +5,7 @@
 
 use crate::common::live::turn;
 use crate::common::parallel::{all_at_once, side_by_side};
+use crate::common::steps::{self, WRITES, words};
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, events, expect_code, free_port, is_here, processes_naming, skip, text};
 use std::net::TcpStream;
@@ -504,8 +505,9 @@ fn misbehaving_clients_only_affect_their_own_requests() {
     std::fs::write(&campaign, text_of.replace("../python-client/store.py", "store.py"))
         .expect("our own folder");
     std::fs::write(store.0.join("client.sh"), client).expect("our own folder");
-    let Some(output) = run(&store, &campaign, &["--time-limit", "5s", "--seed", "3"]) else { return };
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
+    let flags = steps::flags_without_faults(&[WRITES, "{ sleep = '3s' }", WRITES]);
+    let Some(output) = run(&store, &campaign, &words(&flags)) else { return };
+    expect_code(&output, 0);
     Verdicts::of(&store.latest()).expect("linearizability", "valid");
     let events = events(&store.latest());
     let doubts: std::collections::BTreeSet<String> = events
@@ -580,6 +582,6 @@ fn a_workload_that_needs_other_capabilities_is_refused() {
     let output =
         elenchus(&["test", "--store", path, "--workload", "watch", "--nemesis", "none", "--nodes", "1"]);
     let said = text(&output.stderr);
-    assert_ne!(output.status.code(), Some(0));
+    expect_code(&output, 254);
     assert!(said.contains("watch") && said.contains("needs"), "{said}");
 }

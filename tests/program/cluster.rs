@@ -3,11 +3,12 @@
 //! The tests need Python, and are skipped without it; `ELENCHUS_REQUIRE` makes a skip a failure.
 
 use crate::common::live::turn;
-use crate::common::parallel::all_at_once;
+use crate::common::parallel::side_by_side;
+use crate::common::steps::{self, WRITES, words};
 use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{
     Store, detached, elenchus, events, expect_code, free_port, is_here, json, processes_naming, proofs,
-    required, skip, text,
+    required, skip, text, unscheduled_detached,
 };
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -83,29 +84,23 @@ fn an_external_cluster_is_tested_without_being_wiped() {
     }
     let (_turn, store, outside) = (turn(), Store::new("external"), Outside::start());
     let campaign = format!(
-        "workload = \"register\"\nrate = 100\ntime-limit = \"1s\"\nconcurrency = 2\n[cluster]\nexternal = true\n\
+        "workload = \"register\"\nrate = 100\nconcurrency = 2\n[cluster]\nexternal = true\n\
          addresses = {{ n1 = \"127.0.0.1:{}\" }}\nready = {{ tcp = \"{{ip}}:{{port.client}}\" }}\n{}\n",
         outside.1,
         client()
     );
     // With the same seed again, values of the first trial are still stored, and must not be read as the
-    // second's. On a busy machine clients may be too late to write anything; the result is `unknown` then,
-    // and the trial is repeated.
-    let mut valid = 0;
-    for _ in 0..6 {
-        let output = run(&store, &campaign, &["--seed", "7"]);
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{}", text(&output.stdout));
+    // second's.
+    let flags = format!("{} --seed 7", steps::flags_without_faults(&[WRITES]));
+    for _trial in ["first", "second"] {
+        let output = run(&store, &campaign, &words(&flags));
+        expect_code(&output, 0);
         assert!(text(&output.stdout).contains("was not wiped before the trial"), "{}", text(&output.stdout));
         let folder = store.latest();
         assert_eq!(json(&folder.join("trial.json"))["wiped"], false);
         let page = std::fs::read_to_string(folder.join("report/index.html")).expect("a report");
         assert!(page.contains("not wiped before the trial"));
-        valid += usize::from(output.status.code() == Some(0));
-        if valid == 2 {
-            break;
-        }
     }
-    assert_eq!(valid, 2, "the trials were not valid");
     let refused = run(&store, &campaign, &["--nemesis", "kill"]);
     expect_code(&refused, 254);
     assert!(text(&refused.stderr).contains("`kill` and `start`"), "{}", text(&refused.stderr));
@@ -226,8 +221,6 @@ fn nodes_have_their_own_settings_user_stop_command_and_logs() {
 nodes = 1
 rate = 50
 concurrency = 1
-time-limit = "500ms"
-nemesis = "none"
 [cluster]
 command = ["false"]
 {user}
@@ -247,12 +240,11 @@ env = {{ COLOUR = "blue" }}
         client(),
         example().join("store.py").display()
     );
-    let output = run(&store, &campaign, &[]);
+    let output = run(&store, &campaign, &words(&steps::flags_without_faults(&[WRITES])));
     if is_refused(&output) {
         return;
     }
-    // On a busy machine slow clients may make the verdict `unknown`; this test is about the nodes.
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{}", text(&output.stderr));
+    expect_code(&output, 0);
     let kept = |file: &str| {
         let path = store.latest().join("logs/n1").join(file);
         std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display())).trim().to_owned()
@@ -273,48 +265,39 @@ fn a_kill_reaches_a_worker_in_a_session_of_its_own() {
     if !has_python() {
         return;
     }
-    // The result is `None` if the trial cannot run.
-    let trial = |option: &str, seed: &str| {
+    let kill = steps::fault("kill.nodes = 'n1'");
+    // The trial of the store that forgets ends with the kill, so that no write hides the loss from the final reads.
+    let cases = [("keep", vec![WRITES, &kill, WRITES], 0), ("forget", vec![WRITES, &kill], 1)];
+    side_by_side(cases, |(option, steps, code)| {
         let _turn = turn();
         let store = Store::new("detached");
-        let output = run(&store, &short_detached("kill.nodes = 'n1'", option, "2s"), &["--seed", seed]);
+        let output = run(&store, &unscheduled_detached(option), &words(&steps::flags(&steps)));
         if is_refused(&output) {
-            return None;
+            return;
         }
+        expect_code(&output, code);
         let proofs = proofs(&store.latest(), "kill");
         let gone = ("n1: process gone: python3 (2)".to_owned(), true);
         assert!(proofs.contains(&gone), "{proofs:?}");
         assert_eq!(processes_naming(store.0.to_str().expect("text")), Vec::<String>::new());
-        Some(output)
-    };
-    let correct_store = || {
-        let Some(output) = trial("keep", "1") else { return };
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{}", text(&output.stdout));
-    };
-    // The violation of a store that forgets can be hidden by the first operation after its restart.
-    let forgetful_store = || {
-        let is_over = |seed| trial("forget", seed).is_none_or(|output| output.status.code() == Some(1));
-        assert!(["1", "2", "3", "4"].into_iter().any(is_over), "nothing was lost in four trials");
-    };
-    all_at_once(&[&correct_store, &forgetful_store]);
+    });
 }
 
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_no_process_of_postgresql_survives_a_kill() {
-    let programs = Path::new("/usr/lib/postgresql/15/bin");
-    if !programs.is_dir() {
-        return skip("postgres", &format!("{} is not there", programs.display()));
+    if crate::systems::binary("postgres").is_none() {
+        return;
     }
     let (_turn, store) = (turn(), Store::new("postgres"));
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/postgres/campaign.toml");
     let campaign = std::fs::read_to_string(example).expect("the example");
-    let output = run(&store, &campaign, &["--time-limit", "20s", "--seed", "1", "--nemesis", "kill"]);
+    let kill = steps::fault("kill.nodes = 'n1'");
+    let output = run(&store, &campaign, &words(&steps::flags(&[WRITES, &kill, WRITES, &kill, WRITES])));
     if is_refused(&output) {
         return;
     }
-    // On a busy machine there may be few answers.
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
+    expect_code(&output, 0);
     let proofs = proofs(&store.latest(), "kill");
     let hits = proofs.iter().filter(|(text, hit)| *hit && text.contains("process gone: postgres (")).count();
     assert!(hits >= 2, "{proofs:?}");
@@ -335,7 +318,6 @@ fn the_files_of_a_described_node_are_damaged() {
 nodes = 1
 rate = 50
 concurrency = 1
-time-limit = "1500ms"
 [cluster]
 command = ["sh", "-c", "cat {{data}}/log > found; echo written by n1 > {{data}}/log; exec python3 store.py n1 {{ip}} {{port.client}} 0 {{ip}}:{{port.client}}"]
 ports = {{ client = 7000 }}
@@ -344,20 +326,17 @@ logs = ["found"]
 {}
 [cluster.files]
 "store.py" = {{ file = "{}" }}
-[[schedule]]
-at = "300ms"
-for = "500ms"
-fault = {{ damage = {{ nodes = ["n1"], harm = "truncate" }} }}
 "#,
         client(),
         example().join("store.py").display()
     );
-    let output = run(&store, &campaign, &[]);
+    let damage = steps::fault("damage = { nodes = ['n1'], harm = 'truncate' }");
+    let output = run(&store, &campaign, &words(&steps::flags(&[WRITES, &damage])));
     if is_refused(&output) {
         return;
     }
-    // The store need not survive the loss of its file.
-    assert!(matches!(output.status.code(), Some(0..=2)), "{}", text(&output.stderr));
+    // The store has its data in memory, and the fault restarts it.
+    expect_code(&output, 1);
     let proofs: Vec<String> = events(&store.latest())
         .iter()
         .filter(|event| event["f"] == "damage" && event["value"]["proof"]["hit"] == true)

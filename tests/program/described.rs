@@ -3,6 +3,7 @@
 //! The tests need etcd and Python, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip a failure.
 
 use crate::common::live::turn;
+use crate::common::steps::{self, WRITES, words};
 use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, elenchus, events, expect_code, is_here, processes_naming, required, skip, text};
 use serde_json::Value;
@@ -98,24 +99,14 @@ fn serializable_reads_of_etcd_are_stale() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("etcd-stale"));
-    for seed in ["1", "2", "3"] {
-        let more = ["--nodes", "3", "--time-limit", "15s", "--fail-fast", "--seed", seed];
-        let Some(output) = run(&store, "etcd-serializable-reads", &more) else {
-            return;
-        };
-        if output.status.code() == Some(1) {
-            let verdicts = Verdicts::of(&store.latest());
-            let anomalies = verdicts.expect("linearizability", "invalid")["anomalies"]
-                .as_array()
-                .expect("there are anomalies");
-            // An old value that several clients read has another class.
-            if anomalies.iter().any(|anomaly| anomaly["class"] == "stale-read") {
-                return;
-            }
-            eprintln!("seed {seed}: {}", verdicts.0);
-        }
-    }
-    panic!("no stale read in three trials");
+    // One of the two clients of the late follower only reads. An old value that three processes read has another class,
+    // so no timeout may replace them.
+    let lag = "{ fault.packets = { nodes = 'follower', mode.delay = '500ms' } }";
+    let steps = steps::flags(&[WRITES, lag, WRITES, WRITES, WRITES, WRITES, WRITES]);
+    let flags = format!("--nodes 3 --concurrency 2n --timeout 1m {steps}");
+    let Some(output) = run(&store, "etcd-serializable-reads", &words(&flags)) else { return };
+    expect_code(&output, 1);
+    Verdicts::of(&store.latest()).expect_anomaly("linearizability", "stale-read");
 }
 
 #[test]
@@ -125,18 +116,16 @@ fn full_only_an_etcd_lock_is_held_twice_if_its_holder_pauses_longer_than_the_lea
         return;
     }
     let (_turn, store) = (turn(), Store::new("etcd-lock"));
-    for seed in ["1", "2", "3"] {
-        let Some(output) = run(&store, "etcd-lock", &["--time-limit", "20s", "--seed", seed]) else { return };
-        if output.status.code() == Some(1) {
-            let verdicts = Verdicts::of(&store.latest());
-            let verdict = verdicts.expect("mutual-exclusion", "invalid");
-            assert_eq!(verdict["class"], "double-hold", "{verdict}");
-            let holders = verdict["why"].as_str().expect("words").matches("process ").count();
-            assert!(holders >= 2, "{verdict}");
-            return;
-        }
-    }
-    panic!("no lock was held twice in three trials");
+    // A pause matters only if a client of that node holds a lock, so the trial goes on until one has.
+    let Some(output) = run(&store, "etcd-lock", &words("--time-limit 3m --fail-fast --seed 1")) else {
+        return;
+    };
+    expect_code(&output, 1);
+    let verdicts = Verdicts::of(&store.latest());
+    let verdict = verdicts.expect("mutual-exclusion", "invalid");
+    assert_eq!(verdict["class"], "double-hold", "{verdict}");
+    let holders = verdict["why"].as_str().expect("words").matches("process ").count();
+    assert!(holders >= 2, "{verdict}");
 }
 
 #[test]

@@ -93,15 +93,18 @@ fn overlapping_faults_are_injected_observed_and_undone() {
     }
     let (_turn, store, outside) = (turn(), Store::new("control"), Outside::start());
     let faults = [
-        ("0s", "200ms", "partition = { cut = 'n1>n2,n3' }"),
-        ("0s", "2s", "partition = { cut = 'n1>n2' }"),
-        ("0s", "2s", "clock = { nodes = 'n2', skew = { bump = '-1h' } }"),
-        ("0s", "2s", "pause = { nodes = ['n2', 'n3'] }"),
-        ("0s", "200ms", "kill = { nodes = 'n2' }"),
+        ("0s", "1s", "partition = { cut = 'n1>n2,n3' }"),
+        ("0s", "3s", "partition = { cut = 'n1>n2' }"),
+        ("0s", "3s", "clock = { nodes = 'n2', skew = { bump = '-1h' } }"),
+        ("0s", "3s", "pause = { nodes = ['n2', 'n3'] }"),
+        ("0s", "1s", "kill = { nodes = 'n2' }"),
     ];
-    write(&store, outside.1, &schedule("2s", &faults), CONTROL);
-    let (code, said) = store.run("test campaign.toml --store .");
-    assert!(matches!(code, Some(0 | 2)), "{said}");
+    // Every probe gets the time of the leader's, so that a slow answer before the pause still counts.
+    let patient =
+        "[cluster.leader]\ncommand = ['echo', '[1]']\nleader = '/0'\nis = 1\ntimeout = '5s'\ninterval = '5s'";
+    write(&store, outside.1, &schedule("3m", &faults), &format!("{CONTROL}{patient}"));
+    let (code, said) = store.run("test campaign.toml --store . --soft-time-limit 100ms");
+    assert_eq!(code, Some(0), "{said}");
     assert_eq!((errors(&store), state(&store)), (vec![], vec![]));
     let log = fs::read_to_string(store.0.join("log")).unwrap();
     let mut log: Vec<&str> = log.lines().collect();
@@ -112,9 +115,7 @@ fn overlapping_faults_are_injected_observed_and_undone() {
     assert!(proofs(&store.latest(), "partition").iter().all(|(_, hit)| *hit));
     let (clock, pause) = (first("clock"), first("pause"));
     assert!(clock.1 && clock.0.starts_with("n2: the clock moved by -3"), "{clock:?}");
-    // On a busy machine, the probe before the pause may be too slow to count.
-    let is_slow = pause.0.contains("n3: the command succeeded, but the node still answers (connecting)");
-    assert!(is_slow || pause.1 && pause.0.contains("n3: stopped answering (`ready`: "), "{pause:?}");
+    assert!(pause.1 && pause.0.contains("n3: stopped answering (`ready`: "), "{pause:?}");
 }
 
 const BRIEF_KILL: (&str, &str, &str) = ("0s", "100ms", "kill = { nodes = 'n1' }");

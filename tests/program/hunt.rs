@@ -54,6 +54,17 @@ fn a_merged_hunt_needs_all_its_shards() {
 }
 
 #[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_hunt_stops_a_trial_that_outlasts_its_budget_and_does_not_pass_without_a_result() {
+    let store = Store::new("hunt-deadline");
+    let hunt = "hunt --system memory --rate 10 --time-limit 1h --budget 1s --seed 1 --fail-on invalid --junit junit.xml";
+    expect(&store, hunt, 2, "no trial has ended");
+    assert!(fs::read_to_string(store.0.join("junit.xml")).unwrap().contains("errors=\"1\""));
+    let mut left = store.0.join("store/register/hunt-1").read_dir().unwrap().flatten();
+    assert!(left.all(|entry| entry.path().is_file()));
+}
+
+#[test]
 fn what_a_hunt_would_ignore_is_refused() {
     for (words, part) in [
         ("hunt --sim", "campaign --sim"),

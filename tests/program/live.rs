@@ -5,6 +5,7 @@
 
 use crate::common::live::{User, command, is_root, nothing_left, signal, turn};
 use crate::common::parallel::all_at_once;
+use crate::common::steps::{self, WRITES, words};
 use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, expect_code, required, skip, text};
 use nix::sys::signal::Signal;
@@ -162,15 +163,12 @@ fn faults_that_need_root_are_refused_without_privileges() {
 fn files_can_be_damaged_without_privileges() {
     let _turn = turn();
     let store = Store::new("damage");
-    let campaign = store.0.join("damage.toml");
-    let fault =
-        "at = \"500ms\"\nfor = \"500ms\"\nfault = { damage = { nodes = [\"n1\"], harm = \"truncate\" } }";
-    let text_of = format!("nodes = 3\nrate = 100\ntime-limit = \"1500ms\"\n[[schedule]]\n{fault}\n");
-    std::fs::write(&campaign, text_of).expect("a folder of ours");
-    let output = run(User::Nobody, &store, &[campaign.to_str().expect("text")]);
-    // The fault exceeds the assumptions of the cluster, which may fail. But the trial is judged, and the
-    // output mentions it.
-    assert!(matches!(output.status.code(), Some(0..=2)), "{}", text(&output.stderr));
+    // The other two nodes have all that the follower loses, once they have committed a write without it.
+    let damage = "{ fault.damage = { nodes = 'follower', harm = 'truncate' } }";
+    let steps = steps::flags(&[WRITES, damage, WRITES, "{ heal = 'damage' }", WRITES]);
+    let flags = format!("--nodes 3 --rate 100 {steps}");
+    let output = run(User::Nobody, &store, &words(&flags));
+    expect_code(&output, 0);
     assert!(text(&output.stdout).contains("beyond its assumptions: damage"), "{}", text(&output.stdout));
     assert!(Count::of(&store.latest()).hit.iter().any(|hit| hit == "damage"));
     nothing_left(&store);
@@ -238,47 +236,39 @@ fn a_killed_trial_can_be_judged_and_healed() {
     nothing_left(&store);
 }
 
-/// Searches for a bug with several seeds. With `with_twin`, the trial must be valid without the bug.
+/// Runs a trial with this bug, which must find it.
 #[track_caller]
-fn found(bug: &str, arguments: &[&str], runs: u64, with_twin: bool) {
-    let _turn = turn();
-    for seed in 1..=runs {
-        let store = Store::new(bug);
-        let seed = seed.to_string();
-        let mut all = vec!["--seed", &seed];
-        all.extend(arguments);
-        let twin = all.clone();
-        all.extend(["--bug", bug]);
-        let output = run(User::Myself, &store, &all);
-        if output.status.code() != Some(1) {
-            eprintln!("{bug}: seed {seed}: {:?}", output.status.code());
-            continue;
-        }
-        let verdicts = Verdicts::of(&store.latest());
-        let anomaly = verdicts.all().iter().find_map(|v| v["anomalies"].get(0));
-        let anomaly = anomaly.expect("an invalid verdict names its reason");
-        eprintln!("{bug}: seed {seed}: {}: {}", anomaly["class"], anomaly["sentence"]);
-        assert!(!anomaly["operations"].as_array().expect("a list").is_empty());
-        if with_twin {
-            let store = Store::new("twin");
-            expect_code(&run(User::Myself, &store, &twin), 0);
-        }
-        return;
-    }
-    panic!("{bug} was not found in {runs} runs");
+fn expect_found(bug: &str, flags: &str) {
+    let store = Store::new(bug);
+    expect_code(&run(User::Myself, &store, &words(&format!("--bug {bug} {flags}"))), 1);
+    let verdicts = Verdicts::of(&store.latest());
+    let anomaly = verdicts.all().iter().find_map(|v| v["anomalies"].get(0));
+    let anomaly = anomaly.expect("an invalid verdict names its reason");
+    assert!(!anomaly["operations"].as_array().expect("a list").is_empty(), "{anomaly}");
 }
 
 #[test]
 fn a_leader_that_acknowledges_before_commit_is_found() {
-    found("ack-before-commit", &["--time-limit", "15s", "--rate", "500", "--fail-fast"], 5, false);
+    let _turn = turn();
+    // The writes that the isolated leader acknowledges reach no other node.
+    let isolation = [
+        WRITES,
+        "{ fault.partition.cut = 'leader|*' }",
+        "{ wait = 'new-leader', timeout = '1m' }",
+        WRITES,
+        "{ heal = 'partition' }",
+    ];
+    expect_found("ack-before-commit", &format!("--nodes 3 --rate 500 {}", steps::flags(&isolation)));
 }
 
 #[test]
-#[ignore = "long: up to fifteen trials of 30 s, each repeated without the bug"]
-fn three_bugs_are_found_within_five_runs_and_not_without_the_bug() {
-    found("stale-read", &["--time-limit", "30s"], 5, true);
-    found("ack-before-commit", &["--time-limit", "30s"], 5, true);
-    found("double-apply", &["--time-limit", "30s"], 5, true);
+#[ignore = "long: three trials of up to 150 s, and one of 30 s"]
+fn the_default_faults_find_three_bugs_within_150_seconds_and_nothing_without_them() {
+    let _turn = turn();
+    for bug in ["stale-read", "ack-before-commit", "double-apply"] {
+        expect_found(bug, "--seed 1 --time-limit 150s --fail-fast");
+    }
+    expect_code(&run(User::Myself, &Store::new("twin"), &words("--seed 1 --time-limit 30s")), 0);
 }
 
 #[test]

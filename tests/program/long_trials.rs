@@ -60,7 +60,7 @@ fn a_long_simulation_fails_fast_and_its_compressed_traces_can_be_used() {
     let bytes = fs::read(&trace).unwrap();
     fs::write(&trace, &bytes[..bytes.len() / 2]).unwrap();
     let (code, said) = store.run("check-trace latest");
-    assert!(code != Some(0) && said.contains("n1.jsonl.gz"), "{said}");
+    assert!(code == Some(254) && said.contains("n1.jsonl.gz"), "{said}");
 }
 
 #[test]

@@ -52,8 +52,7 @@ fn a_variant_replaces_a_later_one_and_extends_one_that_was_always_there() {
 #[test]
 fn a_fault_may_have_the_name_of_a_later_one() {
     let store = Store::new("fault-names");
-    let later =
-        FaultKind::builtin().filter(|kind| kind.standard().is_none() && *kind != FaultKind::Connections);
+    let later = FaultKind::builtin().filter(FaultKind::may_clash_with_command);
     for name in later.map(String::from).chain(["compact".into()]) {
         for key in ["nemesis", "fault"] {
             let plan =

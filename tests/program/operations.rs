@@ -170,7 +170,7 @@ fn impossible_operations_are_refused() {
     ] {
         fs::write(store.0.join("c.toml"), case.campaign).unwrap();
         let (code, said) = store.run("plan c.toml");
-        assert!(code != Some(0) && said.contains(words), "{said}");
+        assert!(code == Some(254) && said.contains(words), "{said}");
     }
 }
 

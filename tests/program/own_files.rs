@@ -125,7 +125,7 @@ fn a_report_is_not_written_through_a_link() {
         fs::create_dir_all(link.parent().unwrap()).unwrap();
         symlink(project.0.join(target), &link).unwrap();
         let (code, said) = project.run("report store/latest");
-        assert!(code != Some(0) && said.contains("symbolic link"), "{said}");
+        assert!(code == Some(255) && said.contains("symbolic link"), "{said}");
         assert!(contents(&project.0.join("mine")) == before, "{target} was changed");
         fs::remove_file(link).unwrap();
     }

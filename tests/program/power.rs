@@ -7,9 +7,11 @@
 use crate::cluster::short_detached;
 use crate::common::live::{self, Turn};
 use crate::common::parallel::side_by_side;
+use crate::common::steps::{self, WRITES, words};
 use crate::common::verdicts::Verdicts;
 use crate::common::{
     Store, detached, elenchus, expect_code, is_here, processes_naming, program, proofs, skip, text,
+    unscheduled_detached,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -44,6 +46,13 @@ fn run(store: &Store, arguments: &[&str]) -> Output {
     output
 }
 
+/// Writes a campaign, and runs it with these flags.
+fn run_campaign(store: &Store, campaign: &str, flags: &str) -> Output {
+    let file = store.0.join("campaign.toml");
+    std::fs::write(&file, campaign).expect("our own directory");
+    run(store, &[&[file.to_str().expect("text")], &words(flags)[..]].concat())
+}
+
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_the_bundled_cluster_is_valid_under_power_and_disk_faults() {
@@ -65,22 +74,19 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
         return;
     }
     let campaign = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/etcd-power/unsafe-no-fsync.toml");
-    for seed in ["1", "2", "3"] {
-        let store = Store::new("power-etcd");
-        let flags = [campaign.to_str().expect("text"), "--time-limit", "20s", "--seed", seed];
-        let output = run(&store, &flags);
-        if output.status.code() == Some(1) {
-            let verdicts = Verdicts::of(&store.latest());
-            let anomalies =
-                verdicts.expect("linearizability", "invalid")["anomalies"].as_array().into_iter().flatten();
-            let lost = anomalies.filter_map(|anomaly| anomaly["sentence"].as_str()).any(|sentence| {
-                sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
-            });
-            assert!(lost, "{}", text(&output.stdout));
-            return assert!(text(&output.stdout).contains("was acknowledged"), "{}", text(&output.stdout));
-        }
-    }
-    panic!("nothing was lost in three trials");
+    let store = Store::new("power-etcd");
+    let blackout = steps::fault("power = { nodes = 'all', loss = 'unsynced' }");
+    let flags = steps::flags(&[WRITES, &blackout]);
+    let output = run(&store, &[&[campaign.to_str().expect("text")], &words(&flags)[..]].concat());
+    expect_code(&output, 1);
+    let verdicts = Verdicts::of(&store.latest());
+    let anomalies =
+        verdicts.expect("linearizability", "invalid")["anomalies"].as_array().into_iter().flatten();
+    let lost = anomalies.filter_map(|anomaly| anomaly["sentence"].as_str()).any(|sentence| {
+        sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
+    });
+    assert!(lost, "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains("was acknowledged"), "{}", text(&output.stdout));
 }
 
 #[test]
@@ -103,19 +109,13 @@ fn a_power_failure_kills_a_worker_in_a_session_of_its_own() {
     if !is_here("python3") {
         return;
     }
-    for seed in ["1", "2", "3", "4"] {
-        let store = Store::new("power-detached");
-        let campaign = store.0.join("campaign.toml");
-        let fault = "power = { nodes = \"n1\", loss = \"unsynced\" }";
-        std::fs::write(&campaign, short_detached(fault, "forget", "1500ms")).expect("our own folder");
-        let output = run(&store, &[campaign.to_str().expect("text"), "--seed", seed]);
-        let proofs = proofs(&store.latest(), "power");
-        assert!(proofs.iter().any(|(text, hit)| *hit && text.contains("python3 (2)")), "{proofs:?}");
-        if output.status.code() == Some(1) {
-            return;
-        }
-    }
-    panic!("nothing was lost in four trials");
+    let store = Store::new("power-detached");
+    let power = steps::fault("power = { nodes = 'n1', loss = 'unsynced' }");
+    // The trial ends with the fault, so that no write hides the loss from the final reads.
+    let output = run_campaign(&store, &unscheduled_detached("forget"), &steps::flags(&[WRITES, &power]));
+    expect_code(&output, 1);
+    let proofs = proofs(&store.latest(), "power");
+    assert!(proofs.iter().any(|(text, hit)| *hit && text.contains("python3 (2)")), "{proofs:?}");
 }
 
 #[test]
@@ -125,16 +125,13 @@ fn a_power_failure_interrupts_a_slow_sync_and_a_kill_completes_it() {
     side_by_side(cases, |(fault, proof)| {
         let Some(_turn) = turn() else { return };
         let store = Store::new("power-slow-sync");
-        let campaign = store.0.join("campaign.toml");
-        let schedule = format!(
-            "nodes = 1\nrate = 200\ntime-limit = '3s'\nok-min = '1%'\n\
-             [[schedule]]\nat = '500ms'\nfor = '2s'\nfault.disk = {{ nodes = 'n1', mode.slow-sync = '60s' }}\n\
-             [[schedule]]\nat = '1500ms'\nfor = '1s'\nfault.{fault}"
-        );
-        std::fs::write(&campaign, schedule).expect("our own directory");
-        let said = text(&run(&store, &[campaign.to_str().expect("text")]).stdout);
+        let slow_sync = "{ fault.disk = { nodes = 'n1', mode.slow-sync = '60s' } }";
+        let steps =
+            [WRITES, slow_sync, "{ sleep = '1s' }", &steps::fault(fault), "{ heal = 'disk' }", WRITES];
+        let output = run_campaign(&store, "nodes = 1\nrate = 200\nok-min = '1%'", &steps::flags(&steps));
+        expect_code(&output, 0);
+        let said = text(&output.stdout);
         let verdicts = Verdicts::of(&store.latest());
-        assert_ne!(verdicts.0["validity"], "invalid", "{said}");
         assert!(verdicts.find("crashes").is_none_or(|it| it["figures"]["crashes"].is_null()), "{said}");
         let kind = fault.split([' ', '.']).next().expect("a name");
         assert!(proofs(&store.latest(), kind)[0].0.contains(proof), "{said}");
@@ -249,11 +246,9 @@ fn full_only_each_action_of_a_crash_point_has_its_effect() {
 #[ignore = "slow: the full suite runs it"]
 fn full_only_random_crash_points_find_an_unsafe_compaction() {
     let Some(_turn) = turn_with_python() else { return };
-    let (store, text) = (Store::new("crash-points"), detached("", "compact"));
-    let cluster = &text[text.find("[cluster]").expect("it has one")..];
-    std::fs::write(store.0.join("c.toml"), format!("nodes = 1\n{cluster}")).expect("our own directory");
-    let finds = |_| store.run("test c.toml --nemesis crash-point --time-limit 30s").0 == Some(1);
-    assert!((0..8).any(finds));
+    let store = Store::new("crash-points");
+    let until_found = "--nemesis crash-point --time-limit 4m --fail-fast";
+    expect_code(&run_campaign(&store, &unscheduled_detached("compact"), until_found), 1);
 }
 
 #[test]

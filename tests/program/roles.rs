@@ -121,18 +121,19 @@ restart = "on-exit""#;
 #[test]
 fn a_kill_of_one_role_spares_the_others_and_is_not_undone_by_a_restart() {
     let (_turn, store) = (turn(), Store::new("roles-kill"));
-    let kill =
-        "[[schedule]]\nat = '500ms'\nfor = '2s'\nfault = { kill = { nodes = 'n2', roles = ['back'] } }";
-    // The instance is in a crash loop, so a restart is due during the kill.
-    let roles = "[cluster.role.back]\ncommand = ['sleep', '0.3']\nrestart = 'on-exit'";
-    let Some((code, said)) = run(&store, &["test", "--time-limit", "2500ms"], &campaign(kill, roles)) else {
-        return;
-    };
-    // The kill has no effect if it finds the instance down, and the verdict is then unknown.
-    assert!(matches!(code, Some(0 | 2)), "{said}");
+    let kill = "[[schedule]]\nat = '500ms'\nfor = '2s'\nfault = { kill = { nodes = 'n2', roles = ['back', 'idle'] } }";
+    // `back` is in a crash loop, so a restart is due during the kill. It may be down, but the kill always hits `idle`.
+    let roles = "[cluster.role.back]\ncommand = ['sleep', '0.3']\nrestart = 'on-exit'\n\
+                 [cluster.role.idle]\ncommand = ['sleep', '600']";
+    let words = ["test", "--time-limit", "3m", "--soft-time-limit", "2500ms"];
+    let Some((code, said)) = run(&store, &words, &campaign(kill, roles)) else { return };
+    assert_eq!(code, Some(0), "{said}");
     let folder = store.0.join("store/latest");
     let proofs = proofs(&folder, "kill");
-    assert!(proofs.len() == 2 && proofs.iter().all(|(text, _)| text.starts_with("n2/back: ")), "{proofs:?}");
+    let is_of_those_roles = |(text, _): &(String, bool)| {
+        text.contains("n2/back") && text.contains("n2/idle") && !text.contains("front")
+    };
+    assert!(proofs.len() == 2 && proofs.iter().all(is_of_those_roles), "{proofs:?}");
     let events = events(&folder);
     let phase = |name: &str| events.iter().position(|event| event["value"]["phase"] == name).expect(name);
     let is_restart = |event: &Value| event["f"] == "restart" && event["value"]["node"] == "n2/back";

@@ -192,9 +192,9 @@ fn trial_with(store: &Store, adversary: &str, keys: &[(&str, usize, bool)]) -> P
     let timeout = if adversary == "adversary-sleeps" { "1s" } else { "60s" };
     let limits = ["--time-limit", "200ms", "--check-timeout", timeout, "--check-memory", "64MiB"];
     let output = elenchus(&[&["test", "--system", "memory", "--store", path], &limits[..]].concat());
-    // Only the folder is needed. So short a trial is `unknown` after one stall of the machine.
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
+    // Only the folder is needed: the history and the verdicts are replaced.
     let folder = store.latest();
+    assert_eq!(json(&folder.join("trial.json"))["end"], "completed", "{}", text(&output.stderr));
     let plan = std::fs::read_to_string(folder.join("plan.json")).expect("a plan");
     let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("JSON");
     plan["workload"] = adversary.into();

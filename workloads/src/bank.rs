@@ -71,13 +71,13 @@ impl Bank {
     }
 
     /// Names the isolation level that the user asked about, so that the verdict can say what it shows about it.
-    pub fn with_level(self, level: Option<&'static Level>) -> Bank {
+    pub(crate) fn with_level(self, level: Option<&'static Level>) -> Bank {
         Bank { level, ..self }
     }
 
     /// Whether this level guarantees that every read shows the same total. That takes both: no lost update, which
     /// changes the total, and no read skew, which shows half of a transfer.
-    pub fn holds_at(level: &Level) -> bool {
+    pub(crate) fn holds_at(level: &Level) -> bool {
         transactions::named("consistent-view").is_some_and(|weakest| level.implies(weakest))
     }
 

@@ -13,6 +13,7 @@ use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use std::time::Duration;
 
+/// What the planner and the command line know about it.
 pub fn info() -> WorkloadInfo {
     WorkloadInfo {
         has_own_ending: true,

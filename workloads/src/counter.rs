@@ -44,7 +44,8 @@ pub struct Counters {
 
 impl Counters {
     /// Counters whose keys begin with this prefix.
-    pub fn new(prefix: &str) -> Counters {
+    #[cfg(test)]
+    fn new(prefix: &str) -> Counters {
         Counters { prefix: prefix.into(), keys: KEYS }
     }
 

@@ -6,7 +6,6 @@ use crate::properties::Properties;
 use crate::transactions::KEY_COUNT;
 use elenchus_checkers::transactions::Level;
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::workload::Workload;
 use serde::de::DeserializeOwned;
@@ -64,8 +63,8 @@ impl<W: Workload> WorkloadKind<W> {
         self
     }
 
-    pub(crate) const fn needing(mut self, extension: Extension) -> Self {
-        self.info.extension = Some(extension);
+    pub(crate) const fn needing(mut self, capability: Capability) -> Self {
+        self.info.capability = Some(capability);
         self
     }
 
@@ -105,26 +104,19 @@ pub struct WorkloadInfo {
     /// What `--consistency` can select.
     pub guarantees: Guarantees,
     /// Which of Maelstrom's workloads it is, if any. A user's workload of the same name is none.
-    #[doc(hidden)]
     pub maelstrom: Option<Challenge>,
     /// Whether it checks its own final reads, if it has any, so that a trial checks neither recovery nor convergence.
-    #[doc(hidden)]
     pub has_own_ending: bool,
     /// Whether its keys begin with [`WorkloadSetup::prefix`].
-    #[doc(hidden)]
     pub has_key_prefix: bool,
     /// The nodes that understand its requests, if no built-in client can send them.
-    #[doc(hidden)]
     pub needs: Option<&'static str>,
     /// What its clients must offer beside [`Workload::needs`].
-    #[doc(hidden)]
-    pub extension: Option<Extension>,
+    pub capability: Option<Capability>,
     /// How much longer its final phase may take, if that repeats each operation and then reads all messages. It
     /// replaces the recovery probe and the convergence check.
-    #[doc(hidden)]
     pub drain_time: Option<fn(&OptionValues) -> Duration>,
     /// What the other stages of a trial may assume about it.
-    #[doc(hidden)]
     pub properties: Properties,
     pub(crate) key_count: Option<u32>,
 }
@@ -141,7 +133,7 @@ impl WorkloadInfo {
             has_own_ending: false,
             has_key_prefix: true,
             needs: None,
-            extension: None,
+            capability: None,
             drain_time: None,
             properties: Properties::DEFAULT,
             key_count: None,
@@ -149,7 +141,6 @@ impl WorkloadInfo {
     }
 
     /// The default of an option in this workload.
-    #[doc(hidden)]
     pub fn default_of(&self, option: &dyn AnyOption) -> serde_json::Value {
         let own = self.key_count.filter(|_| option.spec().name == KEY_COUNT.spec().name);
         own.map_or_else(|| option.default(), Into::into)
@@ -196,16 +187,10 @@ pub struct WorkloadSetup<'t> {
     /// The values of the options; see [`WorkloadSetup::get`].
     pub options: OptionValues,
     /// Whether the nodes are those of `maelstrom test`.
-    #[doc(hidden)]
     pub has_maelstrom_nodes: bool,
-    /// What the clients offer beside `offered`.
-    #[doc(hidden)]
-    pub extensions: Vec<Extension>,
     /// Whether the store may hold data that is not ours.
-    #[doc(hidden)]
     pub is_shared: bool,
     /// Whether a cluster that does not recover is a violation.
-    #[doc(hidden)]
     pub requires_recovery: bool,
     pub(crate) is_released: bool,
 }
@@ -213,7 +198,6 @@ pub struct WorkloadSetup<'t> {
 impl WorkloadSetup<'_> {
     /// Makes this the setup of a trial that a release stored. Its bank has no write-once keys, and its plan has
     /// a `key-count` even if its workload had no such option.
-    #[doc(hidden)]
     pub fn as_released(&mut self, workload: &WorkloadInfo) {
         self.is_released = true;
         self.options
@@ -230,8 +214,8 @@ impl WorkloadSetup<'_> {
 }
 
 /// Receives the workloads of [`builtin`](crate::builtin), each with its own type.
-#[doc(hidden)]
 pub trait KindList {
+    /// Receives one workload.
     fn add<W: Workload>(&mut self, kind: &'static WorkloadKind<W>);
 }
 

@@ -8,15 +8,15 @@
 //!
 //! | workload | operations | checkers |
 //! |---|---|---|
-//! | [`register`] | read, write, delete and compare-and-set many registers | linearizability |
-//! | [`decide`] | propose values for write-once keys, and read them | linearizability |
+//! | `register` | read, write, delete and compare-and-set many registers | linearizability |
+//! | `decide` | propose values for write-once keys, and read them | linearizability |
 //! | [`set`] | add elements to sets, and read them | set |
-//! | [`watch`] | write keys, and watch all their changes on every node | watch |
-//! | [`bank`] | move money between accounts, and read them all | bank, durability |
-//! | [`transactions`] | append to lists or write registers, several in one transaction | isolation, durability |
+//! | `watch` | write keys, and watch all their changes on every node | watch |
+//! | `bank` | move money between accounts, and read them all | bank, durability |
+//! | `transactions` | append to lists or write registers, several in one transaction | isolation, durability |
 //! | `predicate` | insert, update and delete rows, and read them by ranges and conditions | isolation, durability |
-//! | [`counter`] | add to counters, and read them | linearizability |
-//! | [`lock`] | add elements to a set under a lock, and read it | mutual exclusion, fencing tokens, set |
+//! | `counter` | add to counters, and read them | linearizability |
+//! | `lock` | add elements to a set under a lock, and read it | mutual exclusion, fencing tokens, set |
 //! | `revisions` | transactions, ranges, compactions and lasting watches | revisions |
 //! | `lease` | grant, renew and revoke leases, and read their keys | lease |
 //! | `queue` | publish, receive and acknowledge messages | queue |
@@ -24,53 +24,41 @@
 //! | `topics` | Kafka's producers, transactions and consumer groups | kafka |
 //! | `maelstrom` | the ten workloads of Maelstrom, sent as its messages | those of Maelstrom, and stricter ones |
 
-#[doc(hidden)]
 pub use messages::files as broker_files;
-pub mod bank;
-#[doc(hidden)]
+mod bank;
 pub mod command;
 mod coordination;
-pub mod counter;
-#[doc(hidden)]
+mod counter;
 pub mod custom;
-pub mod decide;
+mod decide;
 mod final_reads;
 mod kind;
-pub mod lock;
-#[doc(hidden)]
+mod lock;
 pub mod maelstrom;
 mod messages;
 mod option;
 mod predicate;
-#[doc(hidden)]
 pub mod properties;
 mod recorded;
-pub mod register;
+mod register;
 pub mod set;
 mod store;
 #[cfg(test)]
 mod testing;
 mod traffic;
-pub mod transactions;
+mod transactions;
 mod value_size;
-pub mod watch;
+mod watch;
 
 pub use bank::Bank;
-pub use counter::Counters;
-pub use decide::Decide;
 pub use kind::{Guarantees, WorkloadInfo, WorkloadKind, WorkloadSetup};
-pub use lock::Lock;
 pub use option::{AnyOption, OptionError, OptionSpec, OptionValues, WorkloadOption};
-pub use register::{Register, Values};
 pub use set::Set;
 pub use transactions::{Pattern, TransactionOptions, Transactions};
-pub use watch::Watch;
 
-#[doc(hidden)]
 pub use {final_reads::FINAL_WAIT, kind::KindList};
 
 /// Lists the workloads of Elenchus itself, the default first.
-#[doc(hidden)]
 pub fn builtin(list: &mut impl KindList) {
     list.add(&register::KIND);
     list.add(&set::KIND);

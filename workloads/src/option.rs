@@ -31,7 +31,7 @@ pub struct OptionSpec {
     pub help: &'static str,
     /// The possible values with their help, if there are only a few.
     pub choices: &'static [(&'static str, &'static str)],
-    /// See [`WorkloadOption::tuning`].
+    /// See `WorkloadOption::tuning`.
     pub is_tuning: bool,
 }
 
@@ -68,7 +68,7 @@ impl<T> WorkloadOption<T> {
     /// Marks an option that only shapes the load. Its value in a campaign file is dropped when `--workload` selects
     /// a workload without it; any other option is refused then.
     #[must_use]
-    pub const fn tuning(mut self) -> Self {
+    pub(crate) const fn tuning(mut self) -> Self {
         self.spec.is_tuning = true;
         self
     }

@@ -120,11 +120,11 @@ impl<'h> Op<'h> {
     }
 
     /// The time of that event.
-    pub fn last_time(&self) -> Time {
+    pub(crate) fn last_time(&self) -> Time {
         self.done.map_or(self.call.time, |done| done.time)
     }
 
-    pub fn was_refused(&self) -> bool {
+    pub(crate) fn was_refused(&self) -> bool {
         self.completion().is_some_and(|done| done.is_refusal())
     }
 
@@ -197,7 +197,7 @@ impl<'h> Recorded<'h> {
         Recorded { ops, may_end_anywhere: false, history, placement, describe: None }
     }
 
-    pub fn described_by(self, describe: fn(&Op<'_>) -> String) -> Recorded<'h> {
+    pub(crate) fn described_by(self, describe: fn(&Op<'_>) -> String) -> Recorded<'h> {
         Recorded { describe: Some(describe), ..self }
     }
 
@@ -255,7 +255,7 @@ impl<'h> Recorded<'h> {
     }
 
     /// Whether an operation succeeded that is no read.
-    pub fn has_update(&self) -> bool {
+    pub(crate) fn has_update(&self) -> bool {
         self.ops.iter().any(|op| op.call.f != "read" && op.ok().is_some())
     }
 
@@ -372,7 +372,7 @@ impl<'r, 'h> Findings<'r, 'h> {
     }
 
     /// `describe` returns the key and the sentence.
-    pub fn add_keyed(
+    pub(crate) fn add_keyed(
         &mut self,
         class: &'static str,
         ops: &[&Op<'_>],

@@ -52,7 +52,6 @@ impl RecordedBank {
     }
 
     /// The checker of the same banks as state machines.
-    #[doc(hidden)]
     pub fn linearizable(&self, subject: Subject) -> Box<dyn Checker> {
         let bank = Bank { initial: self.accounts.clone(), debts_allowed: self.debts_allowed };
         Box::new(LinearizableBank { bank, subject })

@@ -19,7 +19,7 @@ pub(super) struct Durability {
 
 impl Durability {
     /// The number of acknowledgements that were checked.
-    pub fn acknowledgements(&self) -> u64 {
+    pub(crate) fn acknowledgements(&self) -> u64 {
         self.acknowledgements
     }
 

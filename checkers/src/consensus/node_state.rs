@@ -90,13 +90,13 @@ impl LineContext<'_> {
     }
 
     /// Whether a step of the node begins here: the lines before it belong to earlier steps.
-    pub fn begins_step(&self) -> bool {
+    pub(crate) fn begins_step(&self) -> bool {
         let name = &*self.line.name;
         name.starts_with("Receive") || name == name::PERSIST || name == name::INIT_STATE
     }
 
     /// Sender, receiver, term and index of a positive answer to entries, if this line is about one.
-    pub fn acknowledgement(&self, name: &str) -> Option<(&Node, &Node, u64, u64)> {
+    pub(crate) fn acknowledgement(&self, name: &str) -> Option<(&Node, &Node, u64, u64)> {
         let message = self.line.message.as_deref().filter(|_| self.line.name == name)?;
         let entries = message.kind.as_deref().is_none_or(|kind| kind == "MsgAppResp");
         let positive = message.reject == Some(false) && entries;
@@ -104,7 +104,7 @@ impl LineContext<'_> {
     }
 
     /// Sender, receiver and term of a granted vote, if this line is about one.
-    pub fn granted_vote(&self, name: &str) -> Option<(&Node, &Node, u64)> {
+    pub(crate) fn granted_vote(&self, name: &str) -> Option<(&Node, &Node, u64)> {
         let message = self.line.message.as_deref().filter(|_| self.line.name == name)?;
         let vote = message.kind.as_deref().is_none_or(|kind| kind == "MsgVoteResp");
         (message.reject == Some(false) && vote).then_some((&message.from, &message.to, message.term?))
@@ -225,7 +225,7 @@ pub(super) struct Registry {
 impl Registry {
     /// The number of a node; a new one if it was not mentioned before.
     #[inline]
-    pub fn intern(&mut self, node: &Node) -> NodeId {
+    pub(crate) fn intern(&mut self, node: &Node) -> NodeId {
         let known = self.lookup(node);
         if known == NodeId::MAX { self.add(node) } else { known }
     }
@@ -286,7 +286,7 @@ impl Registry {
     }
 
     /// The name of the file that contains a line, if it is known.
-    pub fn file_of(&self, location: Location) -> Option<&str> {
+    pub(crate) fn file_of(&self, location: Location) -> Option<&str> {
         location.file.checked_sub(1).map(|file| &*self.files[file as usize])
     }
 
@@ -296,7 +296,7 @@ impl Registry {
     }
 
     /// `node 1 (line 12 of n1.jsonl)`.
-    pub fn cite(&self, location: Location) -> String {
+    pub(crate) fn cite(&self, location: Location) -> String {
         format!("{} ({})", self.name(location.node), self.describe(location))
     }
 

@@ -109,7 +109,7 @@ impl Details {
 
 impl Violations {
     /// Names the group in the sentences of all violations but the first `known`.
-    pub fn name_group(&mut self, group: u32, known: usize) {
+    pub(crate) fn name_group(&mut self, group: u32, known: usize) {
         for violation in &mut self.kept[known..] {
             violation.sentence = format!("in range {group}, {}", violation.sentence);
         }

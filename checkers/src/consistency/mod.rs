@@ -2,17 +2,17 @@
 //!
 //! | module | condition | source |
 //! |---|---|---|
-//! | [`sequential`] | one order of all operations explains all answers and keeps the order of each process | Lamport 1979 |
-//! | [`monotonic_reads`] | no process reads an older value after a newer one | Terry et al. 1994 |
-//! | [`read_your_writes`] | no process reads a value older than its own last write | Terry et al. 1994 |
-//! | [`monotonic_writes`] | all processes see the writes of one process in its order | Terry et al. 1994 |
-//! | [`writes_follow_reads`] | all processes see a write after the values that its writer had read before | Terry et al. 1994 |
+//! | `sequential` | one order of all operations explains all answers and keeps the order of each process | Lamport 1979 |
+//! | `monotonic_reads` | no process reads an older value after a newer one | Terry et al. 1994 |
+//! | `read_your_writes` | no process reads a value older than its own last write | Terry et al. 1994 |
+//! | `monotonic_writes` | all processes see the writes of one process in its order | Terry et al. 1994 |
+//! | `writes_follow_reads` | all processes see a write after the values that its writer had read before | Terry et al. 1994 |
 //! | [`regular`] | no read returns a value that was overwritten before the read began | Lamport 1986 |
-//! | [`staleness`] | how old the oldest value was that a read returned | Aiyer, Alvisi, Bazzi 2005 |
+//! | `staleness` | how old the oldest value was that a read returned | Aiyer, Alvisi, Bazzi 2005 |
 //!
 //! Only staleness and regularity depend on real time. `docs/reference/conditions.md` has every definition with a history that
 //! violates it. The four session guarantees are defined over orders of versions that keep each process's own
-//! writes in order ([`arbitration`], stricter than Terry et al.). They match each read with the write that it
+//! writes in order (`arbitration`, stricter than Terry et al.). They match each read with the write that it
 //! read from, so each value must be written only once (*versions*). Operations that cannot be matched are
 //! left out; if a history contains such operations and no violation is found, it is `unknown`.
 //!
@@ -21,14 +21,14 @@
 //! be read. Each module states its condition exactly and rejects only histories that violate it. Every
 //! sequentially consistent history satisfies the session guarantees, and every linearizable one all conditions.
 
-pub mod arbitration;
-pub mod monotonic_reads;
-pub mod monotonic_writes;
-pub mod read_your_writes;
+pub(crate) mod arbitration;
+pub(crate) mod monotonic_reads;
+pub(crate) mod monotonic_writes;
+pub(crate) mod read_your_writes;
 pub mod regular;
-pub mod sequential;
-pub mod staleness;
-pub mod writes_follow_reads;
+pub(crate) mod sequential;
+pub(crate) mod staleness;
+pub(crate) mod writes_follow_reads;
 
 mod order;
 mod versions;

@@ -47,7 +47,6 @@ impl WriteLog {
     }
 
     /// An empty log for transactions on rows, [as registers](super::as_registers).
-    #[doc(hidden)]
     pub fn of_rows(level: &'static Level) -> WriteLog {
         WriteLog { has_rows: true, ..WriteLog::new(Objects::Registers, level) }
     }

@@ -3,12 +3,12 @@
 //! There are two variants. Without tokens, two clients never hold the lock at once, and no acknowledged
 //! element is lost from the set ([`MutualExclusion`], [`GuardedSet`]). With fencing, each add names the token
 //! of its grant: two clients may hold the lock at once, but the set loses nothing and tokens increase
-//! ([`GuardedSet`], [`FencingTokens`]). The adds of a history show which variant it is ([`Guarded`]).
+//! ([`GuardedSet`], [`FencingTokens`]). The adds of a history show which variant it is (`Guarded`).
 
-pub mod exclusion;
+pub(crate) mod exclusion;
 #[cfg(test)]
 mod notation;
-pub mod tokens;
+pub(crate) mod tokens;
 pub mod vocabulary;
 
 pub use exclusion::MutualExclusion;
@@ -40,7 +40,7 @@ impl Checker for GuardedSet {
 /// Checks the set of a history of unknown origin. A history whose adds belong to the other variant is
 /// malformed.
 #[derive(Clone, Copy, Debug)]
-pub struct Guarded {
+pub(crate) struct Guarded {
     /// Whether each add names the token under which it is made.
     pub fencing: bool,
 }

@@ -131,7 +131,7 @@ pub(super) fn without_answered_reads(history: &History) -> Result<Operations<Gua
 }
 
 /// Only the operations of the set.
-pub fn of_sets(operations: &[Operation<GuardedOp, GuardedRet>]) -> Vec<Operation<SetOp, SetRet>> {
+pub(crate) fn of_sets(operations: &[Operation<GuardedOp, GuardedRet>]) -> Vec<Operation<SetOp, SetRet>> {
     let of_set = |o: &Operation<GuardedOp, GuardedRet>| {
         let op = o.op.of_set()?;
         let outcome = o.outcome.clone().map(|ret| match ret {

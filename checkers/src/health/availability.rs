@@ -22,7 +22,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Availability;
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "availability";
 
 impl Availability {
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
     use crate::trial::testing::{call, history};
     use elenchus_core::event::Event;
-    use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+    use elenchus_core::fault::{Fault, FaultAction, FaultId, Proof, Target};
     use elenchus_core::fault_log::{Entry, encode_heal, encode_healed, encode_inject, encode_injected};
 
     fn at(ms: u64, entry: Entry) -> Event {
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn operations_are_counted_by_the_fault_in_force_at_their_call() {
         let proof = Ok(Proof { nodes: vec![], links: vec![], hit: true, text: "gone".into() });
-        let kill = Fault::Kill { nodes: Target::Primaries };
+        let kill = Fault::from(FaultAction::Kill { nodes: Target::Primaries });
         let faults = [
             at(10, encode_inject(FaultId(1), &kill)),
             at(11, encode_injected(FaultId(1), "kill", &proof)),

@@ -22,7 +22,7 @@ pub struct Crashes {
     is_violation: bool,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "crashes";
 /// The number of crashes that the sentence describes; the figures have all.
 const DESCRIBED_MAX: usize = 3;
@@ -53,7 +53,7 @@ impl Checker for Crashes {
         let notes = fault_log::notes(history);
         let exits = notes.iter().enumerate().filter(|(_, note)| is_crash(note));
         let crashes: Vec<Crash<'_>> =
-            exits.map(|(at, note)| Crash::new(note, &notes[at + 1..], &spans, history)).collect();
+            exits.map(|(at, note)| Crash::new(note, &notes[at + 1..], &spans)).collect();
         if crashes.is_empty() {
             return Ok(Verdict::new(NAME, Validity::Valid, "no node exited unexpectedly"));
         }
@@ -94,13 +94,11 @@ struct Crash<'h> {
 }
 
 impl<'h> Crash<'h> {
-    fn new(note: &'h Noted, later: &[Noted], spans: &'h [Span], history: &History) -> Crash<'h> {
+    fn new(note: &'h Noted, later: &[Noted], spans: &'h [Span]) -> Crash<'h> {
         let node = note.field("node").unwrap_or("a node");
         let in_force = |span: &&Span| {
             let began = span.inject.or(span.injected).is_some_and(|(at, _)| at < note.index);
-            began
-                && span.until().is_none_or(|(at, _)| at > note.index)
-                && affects(span, history, &NodeId::new(node))
+            began && span.until().is_none_or(|(at, _)| at > note.index) && affects(span, &NodeId::new(node))
         };
         let mut faults: Vec<&str> = spans.iter().filter(in_force).map(|span| span.fault.as_str()).collect();
         faults.sort_unstable();
@@ -144,12 +142,12 @@ impl<'h> Crash<'h> {
 
 /// Whether the fault has affected the instance or its whole node, according to its proofs or, before
 /// there is one, its targets.
-fn affects(span: &Span, history: &History, instance: &NodeId) -> bool {
+fn affects(span: &Span, instance: &NodeId) -> bool {
     let names = |nodes: &[NodeId]| nodes.contains(instance) || nodes.contains(&instance.node());
     let proofs = [&span.proof_injected, &span.proof_healed];
     match proofs.into_iter().flatten().next() {
         Some(_) => proofs.into_iter().flatten().any(|proof| names(&proof.nodes)),
-        None => span.spec(history).is_some_and(|fault| {
+        None => span.target.as_ref().is_some_and(|fault| {
             let has_role =
                 fault.roles.is_empty() || fault.roles.iter().any(|role| Some(&**role) == instance.role());
             has_role && matches!(fault.nodes(), Some(Target::Nodes(nodes)) if names(nodes))
@@ -162,7 +160,7 @@ mod tests {
     use super::*;
     use crate::trial::testing::{call, history};
     use elenchus_core::event::{Event, Kind};
-    use elenchus_core::fault::{Fault, FaultId, Proof};
+    use elenchus_core::fault::{Fault, FaultAction, FaultId, Proof};
     use elenchus_core::world::Note;
 
     fn exit(ms: u64, node: &str, last: &str) -> Event {
@@ -172,7 +170,7 @@ mod tests {
 
     fn pause(ms: u64, node: &str) -> [Event; 2] {
         let nodes = vec![NodeId::new(node)];
-        let fault = Fault::Pause { nodes: Target::Nodes(nodes.clone()) };
+        let fault = Fault::from(FaultAction::Pause { nodes: Target::Nodes(nodes.clone()) });
         let proof = Proof { nodes, links: vec![], hit: true, text: "paused".into() };
         let at = |ms: u64, entry: fault_log::Entry| entry.into_event(Time(ms * 1_000_000));
         [

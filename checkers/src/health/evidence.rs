@@ -6,7 +6,7 @@
 //! - less than [`OK_SHARE_MIN`] of the requested operations were answered,
 //! - or no operation was answered for [`SILENCE_MAX`] while clients waited and no fault was in force,
 //! - or no operation was answered after the last fault,
-//! - or less than [`OBSERVED_SHARE_MIN`] of the acknowledged mutations were followed by a successful
+//! - or less than `OBSERVED_SHARE_MIN` of the acknowledged mutations were followed by a successful
 //!   observation of their key (counted by the checkers of the workloads).
 //!
 //! An answer is a success or a refusal: a store that declines a compare-and-set has read its state.
@@ -17,6 +17,7 @@ use crate::trial::{client_events, final_phase, joined};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
+use elenchus_core::fault::{Fault, FaultAction};
 use elenchus_core::fault_log;
 use elenchus_core::figure;
 use elenchus_core::history::{EventRef, History, Malformed};
@@ -33,7 +34,7 @@ const RATE_EXPECTED: f64 = 100.0;
 /// directly after a fault.
 pub const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The least share of the acknowledged mutations that must have been observed.
-pub const OBSERVED_SHARE_MIN: f64 = 0.5;
+pub(crate) const OBSERVED_SHARE_MIN: f64 = 0.5;
 
 /// Gives `unknown` if the trial showed too little.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +45,7 @@ pub struct Evidence {
     silence_max: Duration,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "evidence";
 
 impl Evidence {
@@ -56,7 +57,6 @@ impl Evidence {
 
     /// The same checker for a main phase of this length. Beyond `RATE_EXPECTED`, requested operations then count only
     /// if they were invoked, unless more than the default share is required.
-    #[doc(hidden)]
     pub fn with_time_limit(self, time_limit: Duration) -> Evidence {
         Evidence { expected_max: (RATE_EXPECTED * time_limit.as_secs_f64()) as u64, ..self }
     }
@@ -138,13 +138,29 @@ struct Measurements {
     silence: (Duration, Time),
 }
 
+/// A command, such as a switchover, has its effect while it runs, and that may take long. So may these other faults.
+fn acts_during_injection(fault: &Fault) -> bool {
+    matches!(
+        fault.action,
+        FaultAction::Command { .. }
+            | FaultAction::Connections { .. }
+            | FaultAction::CrashPoint { .. }
+            | FaultAction::DeletePod { .. }
+            | FaultAction::Membership { mode: Some(_), .. }
+            | FaultAction::Stop { .. }
+            | FaultAction::Threads { .. }
+            | FaultAction::Upgrade { .. }
+    )
+}
+
 impl Measurements {
     fn of(history: &History) -> Measurements {
         let spans = fault_log::spans(history);
         let end = history.events().next_back().map_or(Time::ZERO, |event| event.time);
         let in_force = |fault: &fault_log::Span| match (fault.interval(end), fault.inject) {
-            // A command, such as a switchover, has its effect while it runs, and that may take long.
-            ((_, until), Some((_, began))) if fault.target.is_none() => (began, until),
+            ((_, until), Some((_, began))) if fault.target.as_ref().is_none_or(acts_during_injection) => {
+                (began, until)
+            }
             (interval, _) => interval,
         };
         let faults = joined(spans.iter().map(in_force).chain(message_faults::intervals(history)).collect());
@@ -234,7 +250,7 @@ mod tests {
     use super::*;
     use crate::trial::testing::{call, history};
     use elenchus_core::event::Event;
-    use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+    use elenchus_core::fault::{FaultId, Proof, Target};
     use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_injected, encode_note};
     use elenchus_core::value::Value;
     use elenchus_core::world::Note;
@@ -244,7 +260,8 @@ mod tests {
         let proof = Ok(Proof { nodes: vec![], links: vec![], hit: true, text: "gone".into() });
         let at = |s: u64| Time(s * 1_000_000_000);
         [
-            encode_inject(FaultId(1), &Fault::Kill { nodes: Target::Primaries }).into_event(at(from)),
+            encode_inject(FaultId(1), &FaultAction::Kill { nodes: Target::Primaries }.into())
+                .into_event(at(from)),
             encode_injected(FaultId(1), "kill", &proof).into_event(at(from)),
             encode_heal(FaultId(1), "kill").into_event(at(until)),
             encode_healed(FaultId(1), "kill", &proof).into_event(at(until)),

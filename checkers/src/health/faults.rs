@@ -9,7 +9,6 @@ use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault::{Fault, Proof};
 use elenchus_core::fault_log::{self, Span};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
 use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::marker::Marker;
@@ -30,12 +29,12 @@ const TIME_TO_HIT: Duration = Duration::from_secs(1);
 pub struct Faults {
     requested: Vec<String>,
     beyond: Vec<String>,
-    written: Vec<FaultSpec>,
+    written: Vec<Fault>,
     serving: Vec<NodeId>,
     are_at_calls: bool,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "faults";
 
 /// The name of the figure that counts faults which hit a program for which they are not suitable. If it is
@@ -54,11 +53,6 @@ impl Faults {
 
     /// Adds faults that were written out in the campaign, each of which must hit once.
     pub fn with_written(self, written: impl IntoIterator<Item = Fault>) -> Faults {
-        self.with_written_specs(written.into_iter().map(Into::into))
-    }
-
-    /// As [`Faults::with_written`], for any faults.
-    pub fn with_written_specs(self, written: impl IntoIterator<Item = FaultSpec>) -> Faults {
         Faults { written: written.into_iter().collect(), ..self }
     }
 
@@ -136,12 +130,12 @@ impl Checker for Faults {
             .requested
             .iter()
             .filter(|kind| !has_hit(kind))
-            .map(|kind| missed(kind, &kinds[kind.as_str()], history))
+            .map(|kind| missed(kind, &kinds[kind.as_str()]))
             .collect();
-        missed.extend(missed_written(&self.written, &spans, history));
+        missed.extend(missed_written(&self.written, &spans));
         missed.extend(spans.iter().filter_map(lost_member));
         let unhealed: Vec<String> = spans.iter().filter_map(why_unhealed).collect();
-        missed.extend(spans.iter().filter(|span| is_command(span, history)).find_map(why_unhealed));
+        missed.extend(spans.iter().filter(|span| is_command(span)).find_map(why_unhealed));
         let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
         let counts = |span: &&Span| span.hit_while_open() || self.are_at_calls && span.hit();
         let hit = spans.iter().filter(counts).count();
@@ -149,7 +143,7 @@ impl Checker for Faults {
         if missed.is_empty() && hit == 0 && !failures.is_empty() {
             missed.push("no fault hit".into());
         } else if missed.is_empty() && hit == 0 && message_faults == 0 && had_time_to_hit(&spans, history) {
-            missed.push(none_hit(&spans, history));
+            missed.push(none_hit(&spans));
         }
         let verdict = if !missed.is_empty() {
             let why = with_unfit(missed.join("; "), &spans);
@@ -184,7 +178,7 @@ impl Checker for Faults {
             verdict = verdict.with(figure::WARNINGS, vec![warning]);
         }
         let by_kind: Map<_, _> =
-            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans, history))).collect_map();
+            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))).collect_map();
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
             0 => verdict,
             unfit => verdict.with(figure::UNFIT, unfit),
@@ -210,9 +204,8 @@ fn had_time_to_hit(spans: &[Span], history: &History) -> bool {
     spans.iter().filter_map(Span::from).any(|(_, began)| began + TIME_TO_HIT <= end)
 }
 
-fn none_hit(spans: &[Span], history: &History) -> String {
-    let without_effect =
-        spans.iter().filter(|span| !span.hit()).find_map(|span| Some((span, proof(span, history)?)));
+fn none_hit(spans: &[Span]) -> String {
+    let without_effect = spans.iter().filter(|span| !span.hit()).find_map(|span| Some((span, proof(span)?)));
     let example = without_effect.map(|(span, proof)| format!(" ({}: {})", span.fault, proof.text));
     format!(
         "0 of {} hit while an operation was in flight{}: raise --time-limit or --rate, or choose others with --nemesis",
@@ -226,14 +219,13 @@ fn failed_injection(span: &Span) -> Option<(&str, &str)> {
     Some((&span.fault, span.injection_error()?))
 }
 
-fn is_command(span: &Span, history: &History) -> bool {
-    let is_command = |fault: FaultSpec| matches!(fault.action, FaultAction::Command { .. });
-    span.target.is_none() && span.spec(history).is_none_or(is_command)
+fn is_command(span: &Span) -> bool {
+    span.target.as_ref().is_none_or(Fault::is_command)
 }
 
 /// What shows whether the fault had an effect. The healing of a command says nothing about that.
-fn proof<'s>(span: &'s Span, history: &History) -> Option<&'s Proof> {
-    if is_command(span, history) || failed_injection(span).is_some() {
+fn proof(span: &Span) -> Option<&Proof> {
+    if is_command(span) || failed_injection(span).is_some() {
         span.proof_injected.as_ref()
     } else {
         span.proof()
@@ -267,9 +259,9 @@ fn lost_member(span: &Span) -> Option<String> {
     Some(format!("a membership fault failed: the removed node did not rejoin ({error})"))
 }
 
-fn missed(kind: &str, spans: &[&Span], history: &History) -> String {
+fn missed(kind: &str, spans: &[&Span]) -> String {
     let error = spans.iter().find_map(|span| span.errors.first());
-    let no_effect = || spans.iter().filter(|span| !span.hit()).find_map(|span| proof(span, history));
+    let no_effect = || spans.iter().filter(|span| !span.hit()).find_map(|span| proof(span));
     match (spans.len(), error.or_else(|| no_effect().map(|proof| &proof.text))) {
         (0, _) => {
             format!("{kind} was requested but never injected: the trial was too short (raise --time-limit)")
@@ -283,13 +275,13 @@ fn missed(kind: &str, spans: &[&Span], history: &History) -> String {
 
 /// The written faults without a matching fault in the log that hit; each fault of the log matches one of
 /// them.
-fn missed_written(written: &[FaultSpec], spans: &[Span], history: &History) -> Vec<String> {
+fn missed_written(written: &[Fault], spans: &[Span]) -> Vec<String> {
     if written.is_empty() {
         return Vec::new();
     }
-    let logged: Vec<(&Span, FaultSpec)> =
-        spans.iter().filter_map(|span| Some((span, span.spec(history)?))).collect();
-    let mut hits: Vec<&FaultSpec> =
+    let logged: Vec<(&Span, Fault)> =
+        spans.iter().filter_map(|span| Some((span, span.target.clone()?))).collect();
+    let mut hits: Vec<&Fault> =
         logged.iter().filter(|(span, _)| span.hit_while_open()).map(|(_, fault)| fault).collect();
     let mut missed = Vec::new();
     for (number, fault) in (1..).zip(written) {
@@ -297,7 +289,7 @@ fn missed_written(written: &[FaultSpec], spans: &[Span], history: &History) -> V
             Some(at) => drop(hits.swap_remove(at)),
             None => {
                 let same = || logged.iter().filter(|(_, other)| other == fault).map(|(span, _)| span);
-                let no_effect = || same().filter(|span| !span.hit()).find_map(|span| proof(span, history));
+                let no_effect = || same().filter(|span| !span.hit()).find_map(|span| proof(span));
                 let error = same().find_map(|span| span.errors.first());
                 let error = error.or_else(|| no_effect().map(|proof| &proof.text));
                 let error = error.map(|error| format!(" ({error})")).unwrap_or_default();
@@ -312,24 +304,20 @@ fn missed_written(written: &[FaultSpec], spans: &[Span], history: &History) -> V
     missed
 }
 
-fn figures(spans: &[&Span], history: &History) -> Json {
+fn figures(spans: &[&Span]) -> Json {
     let summaries = |is_hit: bool| -> Vec<Json> {
-        spans
-            .iter()
-            .filter(|span| span.hit_while_open() == is_hit)
-            .map(|span| summary(span, history))
-            .collect()
+        spans.iter().filter(|span| span.hit_while_open() == is_hit).map(|span| summary(span)).collect()
     };
     json!({ "injected": spans.len(), "hit": summaries(true), "not_hit": summaries(false) })
 }
 
-fn summary(span: &Span, history: &History) -> Json {
+fn summary(span: &Span) -> Json {
     json!({
         "fault": span.id.0,
         "from_s": span.from().map(|(_, time)| time.as_secs_f64()),
         "until_s": span.until().map(|(_, time)| time.as_secs_f64()),
         "operations": span.operations,
-        "proof": proof(span, history).map(|proof| proof.text.clone()),
+        "proof": proof(span).map(|proof| proof.text.clone()),
         "errors": span.errors,
     })
 }
@@ -339,14 +327,14 @@ mod tests {
     use super::*;
     use crate::trial::testing::{call, history};
     use elenchus_core::event::{Event, Kind};
-    use elenchus_core::fault::{FaultId, Target};
+    use elenchus_core::fault::{FaultAction, FaultId, Target};
     use elenchus_core::fault_log::{encode_healed, encode_inject, encode_injected};
     use elenchus_core::time::Time;
 
     /// A kill from 10 to 20 ms with this proof of effect.
     fn kill(hit: bool) -> Vec<Event> {
         let proof = Ok(Proof { nodes: vec![], links: vec![], hit, text: "process gone".into() });
-        let fault = Fault::Kill { nodes: Target::Primaries };
+        let fault = Fault::from(FaultAction::Kill { nodes: Target::Primaries });
         let entries = [
             (10, encode_inject(FaultId(1), &fault)),
             (11, encode_injected(FaultId(1), "kill", &proof)),
@@ -421,7 +409,7 @@ mod tests {
     #[test]
     fn a_member_that_does_not_rejoin_fails_its_fault() {
         let proof = || Ok(Proof { nodes: vec![], links: vec![], hit: true, text: "removed".into() });
-        let fault = Fault::Membership { nodes: Target::Primaries };
+        let fault = Fault::from(FaultAction::Membership { nodes: Target::Primaries, mode: None });
         let mut entries = vec![
             encode_inject(FaultId(1), &fault),
             encode_injected(FaultId(1), "membership", &proof()),
@@ -481,8 +469,8 @@ mod tests {
 
     #[test]
     fn every_written_fault_must_hit_for_itself() {
-        let leaders = || Fault::Kill { nodes: Target::Primaries };
-        let no_node = || Fault::Kill { nodes: Target::Nodes(vec![]) };
+        let leaders = || Fault::from(FaultAction::Kill { nodes: Target::Primaries });
+        let no_node = || Fault::from(FaultAction::Kill { nodes: Target::Nodes(vec![]) });
         let judged = |written: Vec<Fault>| {
             let open = call(0, "read", 5, 15, Kind::Ok);
             let events: Vec<Event> = kill(true).into_iter().chain(open).collect();

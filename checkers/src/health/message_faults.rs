@@ -6,9 +6,6 @@ use elenchus_core::history::History;
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 
-/// The kind of their notes.
-pub const NOTE: &str = NoteKind::MessageFault.name();
-
 /// When each message fault began and ended, in the order of the history.
 pub fn intervals(history: &History) -> Vec<(Time, Time)> {
     let interval = |note: &Noted| {

@@ -1,11 +1,10 @@
 //! The checkers of a trial's health: whether the cluster kept working, and whether a pass means something.
 //!
-//! None of them looks at the values that clients read. The crate's root lists them, and has their released paths.
+//! None of them looks at the values that clients read. The crate's root  lists and exports them.
 
 pub mod availability;
 pub mod crashes;
 pub mod evidence;
-#[doc(hidden)]
 pub mod exercised;
 pub mod faults;
 pub mod message_faults;

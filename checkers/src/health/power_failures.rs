@@ -31,11 +31,8 @@ const CLASSES: [(&str, bool); 8] = [
 /// failure is named as the cause only if no other fault was in force between the acknowledgement and the
 /// answer that lacks the write; otherwise the sentence only says when the power failed. Classes do not change:
 /// scripts and results compare them.
-pub fn describe(history: &History, nodes: usize, verdicts: &mut [Verdict]) {
-    describe_with(history, &|affected| 2 * affected.len() > nodes, verdicts);
-}
-
-/// As [`describe`], for a cluster with these instances. It is not known which role holds the data, so a
+///
+/// It is not known which role holds the data, so a
 /// stale read counts as a lost write only if a majority of every role lost power.
 pub fn describe_instances(history: &History, instances: &[NodeId], verdicts: &mut [Verdict]) {
     let is_majority = |affected: &BTreeSet<&str>| {
@@ -150,7 +147,7 @@ mod tests {
     use elenchus_core::budget::Budget;
     use elenchus_core::checker::Checker;
     use elenchus_core::event::Event;
-    use elenchus_core::fault::{Fault, FaultId, Loss, Proof, Target};
+    use elenchus_core::fault::{Fault, FaultAction, FaultId, Loss, Proof, Target};
 
     /// An operation with its argument and its answer, from `at` to 5 ms later.
     fn operation(process: u32, at: u64, f: &str, argument: Value, answer: Value) -> [Event; 2] {
@@ -183,14 +180,14 @@ mod tests {
     }
 
     fn power(at: u64, nodes: &[&str]) -> Vec<Event> {
-        fault(0, at, nodes, |nodes| Fault::Power { nodes, loss: Loss::Unsynced })
+        fault(0, at, nodes, |nodes| FaultAction::Power { nodes, loss: Loss::Unsynced }.into())
     }
 
     fn described(events: Vec<Event>) -> Verdict {
         let history = history(events);
         let checker = Linearizability::new(Register::default(), RegisterVocabulary);
         let mut verdicts = [checker.check(&history, &Budget::unlimited()).expect("a verdict")];
-        describe(&history, 3, &mut verdicts);
+        describe_instances(&history, &NodeId::numbered(3), &mut verdicts);
         let [verdict] = verdicts;
         assert_eq!(verdict.validity, Validity::Invalid);
         verdict
@@ -217,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_power_failure_is_no_cause_if_there_is_another() {
-        let pause = fault(1, 60, &["n3"], |nodes| Fault::Pause { nodes });
+        let pause = fault(1, 60, &["n3"], |nodes| FaultAction::Pause { nodes }.into());
         // The second write is seen after the failure, a minority lost its power, or a node was paused.
         let seen = vec![power(50, &["n1", "n2"]), read(80, 2).to_vec()];
         for between in [seen, vec![power(50, &["n1"])], vec![power(50, &["n1", "n2"]), pause]] {

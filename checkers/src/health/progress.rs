@@ -26,12 +26,10 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use ranges::REPLICA_NOTE;
-
 /// The checker's name in verdicts.
 pub const NAME: &str = "progress";
 /// The name of the figure that is present if the trial could not have shown a stall.
-pub const UNCHECKED_FIGURE: &str = elenchus_core::figure::UNCHECKED.name();
+pub(crate) const UNCHECKED_FIGURE: &str = elenchus_core::figure::UNCHECKED.name();
 const CLASS: &str = "no-progress";
 /// The most stalls that are described; the figures list all.
 const DESCRIBED_MAX: usize = 3;
@@ -115,7 +113,6 @@ impl Progress {
     }
 
     /// Sets the functions that the workload declares as writes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_writes(self, writes: Option<Vec<String>>) -> Progress {
         Progress { writes, ..self }

@@ -47,7 +47,6 @@ pub struct Recovery {
 /// The checker's name in verdicts.
 pub const NAME: &str = "recovery";
 /// The class of a violation that rests only on requests that failed.
-#[doc(hidden)]
 pub const CLASS: &str = "no-recovery";
 
 /// What was found of reads or of writes. `invalid` stands only if recovery is required.
@@ -84,7 +83,6 @@ impl Recovery {
     }
 
     /// The same for a workload that cannot make an operation to order. Only those that it sends again must be answered.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_every_tried_operation(self) -> Recovery {
         Recovery { expects_only_tried: true, ..self.with_every_operation() }
@@ -92,14 +90,12 @@ impl Recovery {
 
     /// The same checker for a workload that repeats each final `read` until it succeeds. A key that no node
     /// served makes the verdict `unknown`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_every_key(self) -> Recovery {
         Recovery { expects_keys: true, ..self }
     }
 
     /// The same checker, which knows the functions that the workload declares as writes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_writes(self, writes: Option<Vec<String>>) -> Recovery {
         Recovery { writes, ..self }

@@ -23,7 +23,7 @@ pub struct Stats {
     placement: Placement,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "stats";
 /// How many different errors the figures have.
 const ERRORS_MAX: usize = 10;

@@ -42,7 +42,6 @@ mod hash_index;
 mod judge;
 mod linearizations;
 mod observers;
-#[doc(hidden)]
 pub mod program;
 mod recorded_keys;
 mod schedule;
@@ -68,13 +67,12 @@ pub(crate) mod tests;
 
 pub use judge::{Answer, Finding, judge};
 pub use shortcut::Shortcut;
-pub use task::{NEVER, Position, Task};
-pub use usage::Spent;
-#[doc(hidden)]
+pub(crate) use task::NEVER;
+pub use task::{Position, Task};
+pub(crate) use usage::Spent;
 pub use without_shortcut::WithoutShortcut;
 pub use witness::{Evidence, evidence};
 
-#[doc(hidden)]
 pub use verdict::NAME;
 
 use crate::vacuity::Coverage;
@@ -118,7 +116,6 @@ pub trait Insight: Model {
 
     /// As [`Insight::accepts_stream`], for a model that can also find the part of a long key that fails. It may run the
     /// stream several times.
-    #[doc(hidden)]
     fn scan(&self, count: usize, stream: &mut OperationStream<'_, Self>) -> Scan
     where
         Self: Sized,
@@ -127,7 +124,6 @@ pub trait Insight: Model {
     }
 
     /// What holds for these operations, as a clause for the verdict, if the search could not decide them.
-    #[doc(hidden)]
     fn weaker_guarantee(&self, _tasks: &[Task<'_, Self>]) -> Option<&'static str>
     where
         Self: Sized,
@@ -157,7 +153,6 @@ pub trait Insight: Model {
     }
 
     /// A hash of a key, for a model that may have millions. It must return one for all keys or for none.
-    #[doc(hidden)]
     fn key_hash(&self, _key: &Self::Key) -> Option<u64> {
         None
     }
@@ -180,25 +175,21 @@ pub trait Insight: Model {
     }
 
     /// The values that an operation found, other than initial ones. A counterexample shows who wrote them.
-    #[doc(hidden)]
     fn values_found(&self, _operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
         Vec::new()
     }
 
     /// Whether an operation writes a value that [`Insight::values_found`] returned.
-    #[doc(hidden)]
     fn writes_value(&self, _operation: &Operation<Self::Op, Self::Ret>, _value: &Value) -> bool {
         false
     }
 }
 
 /// Calls a function with each operation of a key, until that returns `false`.
-#[doc(hidden)]
 pub type OperationStream<'s, M> =
     dyn FnMut(&mut dyn FnMut(&Operation<<M as Model>::Op, <M as Model>::Ret>) -> bool) + 's;
 
 /// The result of [`Insight::scan`].
-#[doc(hidden)]
 #[derive(Debug)]
 pub enum Scan {
     /// The operations are linearizable.
@@ -235,14 +226,14 @@ pub struct Telling {
 
 impl<M: Model> Case<'_, M> {
     /// An explanation that works for every model.
-    pub fn plainly(&self, model: &M) -> Telling {
+    pub(crate) fn plainly(&self, model: &M) -> Telling {
         let guilty = model.describe(&self.guilty.op, &self.guilty.outcome);
         let sentence = plain_sentence(&guilty, self.guilty.process, &self.of_key(), self.witness.len());
         Telling { class: "nonlinearizable", sentence, named: vec![self.guilty.call] }
     }
 
     /// ` of key 4`, or an empty string if there is only one object.
-    pub fn of_key(&self) -> String {
+    pub(crate) fn of_key(&self) -> String {
         self.key.as_ref().map_or_else(String::new, |key| format!(" of key {key}"))
     }
 }
@@ -271,7 +262,7 @@ pub type Reading<O, R> = fn(&mut Operation<O, R>);
 
 /// Completes operations with information from the others, before they are checked. It gets all of them in the
 /// order of their calls.
-pub type Preparation<O, R> = fn(&mut [Operation<O, R>]);
+pub(crate) type Preparation<O, R> = fn(&mut [Operation<O, R>]);
 
 /// Finds the keys of a history that are certainly linearizable, faster than checking them one by one.
 pub(crate) type Screen<M> = fn(&M, &History) -> Screened;
@@ -337,7 +328,10 @@ where
 
     /// Prepares all operations together before they are checked, for operations whose meaning depends on
     /// others.
-    pub fn with_preparation(mut self, preparation: Preparation<V::Op, V::Ret>) -> Linearizability<M, V> {
+    pub(crate) fn with_preparation(
+        mut self,
+        preparation: Preparation<V::Op, V::Ret>,
+    ) -> Linearizability<M, V> {
         self.preparation = Some(preparation);
         self
     }

@@ -25,7 +25,7 @@ pub struct Task<'h, M: Model> {
     pub process: Process,
     /// The position of its call.
     pub call: Position,
-    /// The position of its return; [`NEVER`] if it is indeterminate: it may then happen at any time after its
+    /// The position of its return; `NEVER` if it is indeterminate: it may then happen at any time after its
     /// call, or never.
     pub done: Position,
     /// Its number among the operations of the key.

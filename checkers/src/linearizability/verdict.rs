@@ -18,7 +18,6 @@ use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::time::Duration;
 
 /// The checker's name in `verdicts.json`.
-#[doc(hidden)]
 pub const NAME: &str = "linearizability";
 
 /// The number of refuted keys with evidence; the others are only counted.

@@ -108,7 +108,6 @@ fn is_write_once(history: &History, call: Index) -> bool {
 }
 
 /// The transfers and reads in a bank's history.
-#[doc(hidden)]
 pub fn operations(history: &History) -> Result<Vec<Operation<BankOp, BankRet>>, Malformed> {
     calls(history).map(|call| history.operation(&BankVocabulary, call)).collect()
 }

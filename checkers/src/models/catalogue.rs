@@ -72,7 +72,6 @@ impl Entry {
     }
 
     /// The same with this first checker, for a mapping that may state what results mean. An error is about the mapping.
-    #[doc(hidden)]
     pub fn checkers_around(
         &self,
         first: Box<dyn Checker>,

@@ -307,7 +307,7 @@ impl<V> Intervals<V> {
 
 impl<V> Interval<V> {
     /// The slot from which on it may be outside, if an unknown removal for it is called in slot `unknown`.
-    pub fn removable_from(&self, unknown: Slot) -> Slot {
+    pub(crate) fn removable_from(&self, unknown: Slot) -> Slot {
         match (self.removal, self.named_removal) {
             (Some(_), _) => self.last.0,
             (None, Some(named)) => self.last.0.max(named.min(unknown)),
@@ -316,17 +316,17 @@ impl<V> Interval<V> {
     }
 
     /// The slots in which its removal can have happened, if it may be outside from `removable_from` on.
-    pub fn removal_span(&self, removable_from: Slot, end: Slot) -> (Slot, Slot) {
+    pub(crate) fn removal_span(&self, removable_from: Slot, end: Slot) -> (Slot, Slot) {
         (removable_from, self.removal.map_or(end, |removal| removal.done))
     }
 
     /// Whether it was inside in a slot, whichever operation removed it.
-    pub fn certainly_covers(&self, slot: Slot) -> bool {
+    pub(crate) fn certainly_covers(&self, slot: Slot) -> bool {
         self.first.0 < slot && slot < self.last.0
     }
 
     /// The slots in which its add can have happened.
-    pub fn add_span(&self) -> (Slot, Slot) {
+    pub(crate) fn add_span(&self) -> (Slot, Slot) {
         (self.add.call, self.first.0)
     }
 }

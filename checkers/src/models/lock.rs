@@ -2,7 +2,7 @@
 //!
 //! Every operation names a [`Holder`]: an owner, and which of the owner's holds the operation begins or ends.
 //! In a lock without owners all operations name the same holder. Logs rarely contain the holder;
-//! [`held_by_processes`], [`paired`] and [`paired_permits`] derive it from the processes.
+//! `held_by_processes`, `paired` and `paired_permits` derive it from the processes.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -25,7 +25,7 @@ mod pairing;
 pub(super) mod proof;
 pub(super) mod tokens;
 
-pub use pairing::{held_by_processes, paired, paired_permits};
+pub(crate) use pairing::{held_by_processes, paired, paired_permits};
 
 use super::{heap, key_column, key_of};
 use elenchus_core::outcome::{Failure, Outcome};

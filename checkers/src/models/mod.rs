@@ -10,7 +10,7 @@
 //! | [`multi_register`] | transactions that read and write registers | [`crate::linearizability`] |
 //! | [`queue`] | enqueue, dequeue, peek: first in, first out | [`crate::linearizability`] |
 //! | [`mod@bag`] | put, take: in any order | [`crate::linearizability`] |
-//! | [`total_queue`] | enqueue, dequeue, drain: every enqueued value is dequeued | by itself |
+//! | `total_queue` | enqueue, dequeue, drain: every enqueued value is dequeued | by itself |
 //! | [`table`] | user-defined, as a table of transitions | [`crate::linearizability`] |
 //! | [`stack`] | push, pop, peek | [`crate::linearizability`] |
 //! | [`priority_queue`] | insert, poll, peek | [`crate::linearizability`] |
@@ -31,7 +31,6 @@ pub mod bag;
 pub mod bank;
 pub mod catalogue;
 mod collection;
-#[doc(hidden)]
 pub mod compiled;
 pub mod counter;
 pub mod element_set;
@@ -52,14 +51,13 @@ pub mod priority_queue;
 pub mod queue;
 pub mod reentrant_mutex;
 pub mod register;
-#[doc(hidden)]
 pub mod results;
 pub mod semaphore;
 pub mod set;
 mod set_checker;
 pub mod stack;
 pub mod table;
-pub mod total_queue;
+pub(crate) mod total_queue;
 mod versioned_kv;
 pub mod watch;
 

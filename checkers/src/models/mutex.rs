@@ -2,7 +2,7 @@
 //!
 //! The operations name their holder ([`Holder`]). If all name the same one, this is the mutex of Knossos,
 //! which any process may release. Otherwise only the holder may release it, and may not acquire it again.
-//! [`super::lock::held_by_processes`] and [`super::lock::paired`] derive the holders of a log that does not
+//! `super::lock::held_by_processes` and `super::lock::paired` derive the holders of a log that does not
 //! name them.
 //!
 //! Without owners the verdict never needs a search (`lock/alternation.rs`). With owners it follows from the

@@ -64,7 +64,7 @@ impl RegisterOp {
     }
 
     /// Whether the operation can change the register.
-    pub fn mutates(&self) -> bool {
+    pub(crate) fn mutates(&self) -> bool {
         !matches!(self, RegisterOp::Read { .. })
     }
 

@@ -1,7 +1,7 @@
 //! A number of permits, of which each operation acquires or releases some.
 //!
 //! Only held permits can be released: by their holder if operations name one, by any process if all name the
-//! same holder ([`super::lock::held_by_processes`] names the processes).
+//! same holder (`super::lock::held_by_processes` names the processes).
 //!
 //! If the holders are known, the verdict follows from the spans in which permits must be held: at no point
 //! more than there are (`lock/hold_intervals.rs`). Without owners, and with one permit for each operation, it

@@ -49,7 +49,6 @@ mod timeline;
 
 pub use elenchus_core::random::Rng;
 pub use rounds::Rounds;
-#[doc(hidden)]
 pub use saved::saved_verdict;
 pub use step_model::StepModel;
 

@@ -17,6 +17,7 @@ const WATCHES_MAX: usize = 2;
 /// The classes in which a node has the wrong write at a revision.
 const DISPUTES: [&str; 3] = ["rejected-write-applied", "revision-conflict", "unwritten-value"];
 
+/// The data from which the report draws a violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Chart {
     /// The columns.

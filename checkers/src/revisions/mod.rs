@@ -46,6 +46,7 @@ pub const NAME: &str = "revisions";
 /// An operation with all that the history says of it.
 pub(crate) type Decoded = elenchus_core::operation::Operation<Op, Reply>;
 
+/// The checker of the `revisions` workload.
 pub struct Revisions(Placement);
 
 struct Violation<'h> {

@@ -141,7 +141,7 @@ impl Operation {
     }
 
     /// The revision of an acknowledged write.
-    pub fn applied_at(&self) -> Option<Revision> {
+    pub(crate) fn applied_at(&self) -> Option<Revision> {
         self.revision().filter(|_| self.is_applied && !self.writes.is_empty())
     }
 

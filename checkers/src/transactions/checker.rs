@@ -51,7 +51,7 @@ pub struct Isolation {
     pub(super) surveyed_steps_max: usize,
 }
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "isolation";
 
 impl Isolation {
@@ -82,7 +82,6 @@ impl Isolation {
     }
 
     /// The same for rows that are inserted, updated, deleted and read by predicates.
-    #[doc(hidden)]
     pub fn of_rows(self) -> Isolation {
         Isolation { objects: Objects::Registers, has_rows: true, ..self }
     }

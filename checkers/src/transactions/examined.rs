@@ -212,7 +212,7 @@ impl Examined {
     }
 
     /// A repeated value is attributed to a committed write, so anomalies do not refute levels that allow dirty reads.
-    pub fn excuse_dirty_reads(&mut self) {
+    pub(crate) fn excuse_dirty_reads(&mut self) {
         self.assumes_committed_reads = self.shown.findings.of(Anomaly::GarbageRead).is_empty();
         let why = "it is violated unless a read of a repeated value was dirty; write unique values";
         self.gaps.push((Anomaly::Cycle(CycleKind::Writes, Order::None), why.to_owned()));
@@ -237,7 +237,7 @@ impl Examined {
     }
 
     /// Why a level neither holds nor is ruled out.
-    pub fn why_undecided(&self, level: &Level) -> &str {
+    pub(crate) fn why_undecided(&self, level: &Level) -> &str {
         let gap = self.gaps.iter().find(|(anomaly, _)| level.excludes(*anomaly));
         &gap.expect("a level without a gap is decided").1
     }
@@ -250,7 +250,7 @@ impl Examined {
     }
 
     /// The weakest levels that the history rules out.
-    pub fn weakest_ruled_out(&self) -> Vec<&'static str> {
+    pub(crate) fn weakest_ruled_out(&self) -> Vec<&'static str> {
         let out = || LEVELS.iter().filter(|level| self.is_ruled_out(level));
         let is_weakest = |level: &&Level| !out().any(|other| other != *level && self.implies(level, other));
         out().filter(is_weakest).map(|level| level.name).collect()
@@ -262,7 +262,7 @@ impl Examined {
     }
 
     /// The strongest levels that were checked on all keys, and hold.
-    pub fn strongest_holding(&self) -> Vec<&'static str> {
+    pub(crate) fn strongest_holding(&self) -> Vec<&'static str> {
         let holding = || LEVELS.iter().filter(|level| self.is_holding(level));
         let is_strongest =
             |level: &&Level| !holding().any(|other| other != *level && self.implies(other, level));

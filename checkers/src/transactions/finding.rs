@@ -47,7 +47,6 @@ impl Anomaly {
     }
 
     /// The anomaly whose form with a predicate has this name, if that is a name of its own.
-    #[doc(hidden)]
     pub fn of_predicate(name: &str) -> Option<Anomaly> {
         Anomaly::all().find(|anomaly| anomaly.class(true) == name && anomaly.name() != name)
     }

@@ -175,14 +175,12 @@ impl Level {
     }
 
     /// Whether it forbids cycles between items only. With predicates, it then does not imply consistent view.
-    #[doc(hidden)]
     pub fn allows_phantoms(&self) -> bool {
         self.cycles == Excluded::Any && !self.is_internal
     }
 
     /// Whether it is monotonic atomic view (Bailis et al. 2013, §5.1.2). It forbids only those fractured reads that miss
     /// a transaction which an earlier statement saw, so it does not [exclude](Level::excludes) that anomaly.
-    #[doc(hidden)]
     pub fn is_monotonic_view(&self) -> bool {
         self.cycles == Excluded::Fractured && !self.is_internal
     }

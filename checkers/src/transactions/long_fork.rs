@@ -19,7 +19,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 #[derive(Clone, Copy, Debug)]
 pub struct LongFork;
 
-#[doc(hidden)]
+/// The name of the checker.
 pub const NAME: &str = "long-fork";
 /// How many forks are explained. One is enough for the verdict.
 const FORKS_MAX: usize = 8;

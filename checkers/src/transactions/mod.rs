@@ -60,5 +60,4 @@ pub use levels::{LEVELS, Level, UNTESTED, named, nearest};
 pub use long_fork::LongFork;
 pub use vocabulary::{Answers, Step, TransactionVocabulary};
 
-#[doc(hidden)]
 pub use {checker::NAME, checker::survey_in, long_fork::NAME as LONG_FORK_NAME};

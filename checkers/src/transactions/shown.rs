@@ -57,7 +57,7 @@ impl Shown {
     }
 
     /// Adds the order of a key's writers: those of `ordered` one after the other, then all of `later`.
-    pub fn order_writers(
+    pub(crate) fn order_writers(
         &mut self,
         all: &Transactions<'_>,
         ordered: impl Iterator<Item = u32>,
@@ -78,7 +78,7 @@ impl Shown {
 
     /// Orders each reader of a version before each of the `writers` of later versions, with a linear number
     /// of edges. Both lists are sorted.
-    pub fn order_readers(&mut self, readers: &[u32], writers: &[u32]) {
+    pub(crate) fn order_readers(&mut self, readers: &[u32], writers: &[u32]) {
         // An auxiliary node would lead a reader that also writes back to itself.
         let (updaters, others): (Vec<u32>, Vec<u32>) =
             readers.iter().partition(|reader| writers.binary_search(reader).is_ok());

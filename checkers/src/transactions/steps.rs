@@ -161,12 +161,12 @@ impl<'h> Transactions<'h> {
     }
 
     /// The transaction that a step belongs to.
-    pub fn transaction_of(&self, step: u32) -> u32 {
+    pub(crate) fn transaction_of(&self, step: u32) -> u32 {
         self.all.partition_point(|transaction| transaction.end_of_steps <= step) as u32
     }
 
     /// The steps of a transaction.
-    pub fn steps_of(&self, transaction: u32) -> &[Step<'h>] {
+    pub(crate) fn steps_of(&self, transaction: u32) -> &[Step<'h>] {
         &self.steps[self.range(transaction)]
     }
 
@@ -200,7 +200,7 @@ impl<'h> Transactions<'h> {
     }
 
     /// Whether the transaction of a write wrote nothing else to the key after it.
-    pub fn is_last_write(&self, write: u32, transaction: u32) -> bool {
+    pub(crate) fn is_last_write(&self, write: u32, transaction: u32) -> bool {
         let key = self.steps[write as usize].key;
         let later = &self.steps[write as usize + 1..self.range(transaction).end];
         !later.iter().any(|other| other.is_write && other.key == key)

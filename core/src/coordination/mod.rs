@@ -1,12 +1,11 @@
 //! The requests of the `revisions` and `lease` workloads, which `docs/reference/coordination.md` describes.
 //!
-//! [`Request`](crate::client::Request) is frozen, so they travel through
+//! They are no variants of [`Request`](crate::client::Request), but travel through
 //! [`Client::call_custom`](crate::client::Client::call_custom), in the form that they have in a history.
 
 mod deserializer;
 mod vocabulary;
 
-pub use crate::client::Extension;
 pub use vocabulary::{Coordination, send, serve};
 
 use serde::{Deserialize, Serialize};

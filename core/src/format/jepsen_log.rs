@@ -4,7 +4,6 @@
 //! it is a process: a number or `:nemesis`. The function and the value follow, and sometimes an error, as
 //! printed text that may not be EDN. All other lines are skipped.
 
-use super::encoding::decode;
 use super::fields::Fields;
 use super::text::{ParseError, ReadError, describe_torn, line_end};
 use super::{Recording, edn};
@@ -16,10 +15,6 @@ use std::borrow::Cow;
 
 /// Reads the events of a log. A text without any is an error, since it is not such a log. A last line without
 /// a line end is dropped and reported: it may be cut off in the middle of a number.
-pub fn read(bytes: &[u8]) -> Result<Recording, ReadError> {
-    read_into(HistoryBuilder::new(), &decode(bytes)?)
-}
-
 pub(super) fn read_into(mut builder: HistoryBuilder, text: &[u8]) -> Result<Recording, ReadError> {
     let (mut start, mut skipped, mut doubtful, mut torn) = (0, 0, Vec::new(), None);
     while start < text.len() {

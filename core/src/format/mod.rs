@@ -8,7 +8,7 @@
 pub mod edn;
 pub mod encoding;
 mod fields;
-pub mod jepsen_log;
+pub(crate) mod jepsen_log;
 pub(crate) mod json;
 pub mod jsonl;
 mod plain_event;
@@ -16,7 +16,6 @@ mod plain_reader;
 pub mod porcupine_json;
 pub mod sessions;
 mod text;
-#[doc(hidden)]
 pub mod wrapper;
 
 pub(crate) use fields::NAMES as FIELD_NAMES;
@@ -144,7 +143,6 @@ pub fn locate(bytes: &[u8], format: Format, index: Index) -> Option<(usize, usiz
 }
 
 /// The same for a file that needs a mapping.
-#[doc(hidden)]
 pub fn locate_mapped(
     bytes: &[u8],
     format: Format,

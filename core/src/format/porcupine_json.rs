@@ -33,7 +33,6 @@ pub fn read(bytes: &[u8]) -> Result<Recording, ReadError> {
 }
 
 /// What the events of a Go program's history do not show, although it decides how they can be read.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GoHabits {

@@ -7,8 +7,7 @@ use std::time::Duration;
 /// A boxed generator.
 pub type Boxed<O, R> = Box<dyn Generator<O, R>>;
 
-/// The combinators with one child, as methods: `repeat(op).stagger(mean, seed).limit(10)`. Each is
-/// described at the function with the same name.
+/// The combinators with one child, as methods: `repeat(op).stagger(mean, seed).limit(10)`.
 pub trait Compose: Sized {
     /// At most `count` actions.
     fn limit(self, count: u64) -> Limit<Self> {

@@ -14,7 +14,7 @@ use crate::time::Time;
 pub struct Context {
     /// The time now.
     pub now: Time,
-    #[doc(hidden)]
+    /// What a generator may know about faults and about its clients.
     pub cues: Cues,
     processes: Vec<Process>,
     free: SlotSet,
@@ -73,7 +73,8 @@ impl Context {
     }
 
     /// Whether the nemesis is visible.
-    pub fn sees_nemesis(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn sees_nemesis(&self) -> bool {
         self.nemesis
     }
 
@@ -92,7 +93,7 @@ impl Context {
     }
 
     /// Whether a visible slot is free: a client's, or the nemesis' if no client is visible.
-    pub fn any_free(&self) -> bool {
+    pub(crate) fn any_free(&self) -> bool {
         self.free.common(&self.scope) > 0 || (self.nemesis && self.scope.is_empty())
     }
 

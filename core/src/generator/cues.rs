@@ -11,7 +11,7 @@ pub struct Cues {
     pub recoveries: u64,
     /// The optional requests that the clients are known to serve.
     pub served: Vec<OptionalRequest>,
-    /// When the generator has an operation that must not wait for [`stagger`](super::stagger()).
+    /// When the generator has an operation that must not wait for [`stagger`](super::Compose::stagger).
     pub urgent: Option<Time>,
 }
 

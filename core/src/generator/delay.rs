@@ -4,7 +4,7 @@ use super::{Context, Event, Generator, Next};
 use crate::time::Time;
 use std::time::Duration;
 
-/// See [`delay`].
+/// See [`delay`](super::Compose::delay).
 #[derive(Clone, Debug)]
 pub struct Delay<G> {
     interval: Duration,

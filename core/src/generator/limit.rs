@@ -2,7 +2,7 @@
 
 use super::{Context, Event, Generator, Next};
 
-/// See [`limit`].
+/// See [`limit`](super::Compose::limit).
 #[derive(Clone, Debug)]
 pub struct Limit<G> {
     left: u64,

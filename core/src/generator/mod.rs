@@ -11,34 +11,26 @@
 //!
 //! | generators | purpose |
 //! |---|---|
-//! | [`once()`], [`repeat()`], [`from_fn`], [`from_iter`] | operations |
-//! | [`log()`], [`sleep()`] | other actions |
-//! | [`limit()`], [`time_limit()`] | end earlier |
-//! | [`stagger()`], [`delay()`], [`synchronize()`] | wait |
-//! | [`sequence()`], [`phases()`], [`cycle()`] | one after the other |
-//! | [`any()`], [`mix()`], [`weighted_mix`] | side by side on the same slots |
-//! | [`clients`], [`nemesis`], [`on_slots`], [`reserve()`] | on some slots only |
+//! | [`repeat()`], [`from_fn`], [`from_iter`] | operations |
+//! | [`sleep()`] | no operation for a while |
+//! | [`sequence()`] | one after the other |
+//! | [`any()`] | side by side on the same slots |
 //! | [`each_slot`] | a separate generator for each slot |
-//! | [`independent`] | many objects, one after the other or groups of slots at once |
 //! | [`simulate`] | runs a generator in a test |
 //!
-//! [`Compose`] has the combinators with one child as methods.
+//! [`Compose`] has the combinators with one child as methods: those that end earlier, wait, or use some slots only.
 
 mod any;
 mod compose;
 mod context;
 mod cues;
-mod cycle;
 mod delay;
 mod each;
 mod function;
-pub mod independent;
 mod limit;
-mod log;
-mod mix;
+#[cfg(test)]
 mod once;
 mod repeat;
-mod reserve;
 mod scope;
 mod sequence;
 pub mod simulate;
@@ -54,25 +46,27 @@ mod turns;
 pub use any::{Any, any};
 pub use compose::{Boxed, Compose};
 pub use context::Context;
-#[doc(hidden)]
 pub use cues::{Cues, OptionalRequest};
-pub use cycle::{Cycle, cycle};
-pub use delay::{Delay, delay};
+pub use delay::Delay;
+use delay::delay;
 pub use each::{EachSlot, each_slot};
 pub use function::{FromFn, FromIter, from_fn, from_iter};
-pub use limit::{Limit, limit};
-pub use log::{Log, log};
-pub use mix::{Mix, mix, weighted_mix};
-pub use once::{Once, once};
+pub use limit::Limit;
+use limit::limit;
+#[cfg(test)]
+use once::once;
 pub use repeat::{Repeat, repeat};
-pub use reserve::{Reserve, reserve};
-pub use scope::{Scope, clients, nemesis, on_slots};
-pub use sequence::{Sequence, phases, sequence};
+pub use scope::Scope;
+use scope::{clients, nemesis, on_slots};
+pub use sequence::{Sequence, sequence};
 pub use sleep::{Sleep, sleep};
 pub use slots::SlotSet;
-pub use stagger::{Stagger, stagger};
-pub use synchronize::{Synchronize, synchronize};
-pub use time_limit::{TimeLimit, time_limit};
+pub use stagger::Stagger;
+use stagger::stagger;
+pub use synchronize::Synchronize;
+use synchronize::synchronize;
+pub use time_limit::TimeLimit;
+use time_limit::time_limit;
 
 use crate::fault::{Fault, FaultId, Proof};
 use crate::outcome::{Cause, Outcome};
@@ -82,7 +76,7 @@ use crate::time::Time;
 /// The answer of a generator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next<O> {
-    /// Do this now, in this free slot. Faults and messages do not occupy the slot of a client; their slot is
+    /// Do this now, in this free slot. Faults do not occupy the slot of a client; their slot is
     /// [`Context::NEMESIS`].
     Invoke(Slot, Action<O>),
     /// Nothing now: ask again at this time at the latest, or (`None`) after the next event.
@@ -100,8 +94,6 @@ pub enum Action<O> {
     Inject(FaultId, Fault),
     /// Heal a fault.
     Heal(FaultId),
-    /// Print a message for the user, which is not in the history.
-    Log(String),
 }
 
 /// An event of the trial, as generators receive it.
@@ -137,8 +129,8 @@ pub enum What<O, R> {
 /// Decides what is done next. Pure: its only inputs are the time, the free slots, the events and its seed.
 pub trait Generator<O, R> {
     /// What to do now. Only the result [`Next::Invoke`] may change later results. The exceptions are the
-    /// beginning of a time limit or a sleep ([`time_limit()`], [`sleep()`]) and the end of a wait for free
-    /// slots ([`synchronize()`]). The time of [`Next::Wait`] is in the future. After [`Next::Done`] the
+    /// beginning of a time limit or a sleep ([`Compose::time_limit`], [`sleep()`]) and the end of a wait for free
+    /// slots ([`Compose::synchronize`]). The time of [`Next::Wait`] is in the future. After [`Next::Done`] the
     /// result is always the same.
     fn next(&mut self, cx: &mut Context) -> Next<O>;
 

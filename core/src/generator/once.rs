@@ -42,8 +42,8 @@ mod tests {
 
     #[test]
     fn a_fault_needs_no_free_slot() {
-        use crate::fault::{Fault, FaultId, Target};
-        let kill = || Fault::Kill { nodes: Target::Primaries };
+        use crate::fault::{Fault, FaultAction, FaultId, Target};
+        let kill = || Fault::from(FaultAction::Kill { nodes: Target::Primaries });
         let inject = once(Action::Inject(FaultId(1), kill()));
         let run =
             ended(1, sequence(vec![repeat("a").limit(1).boxed(), inject.boxed()]), &mut simulate::Quick);

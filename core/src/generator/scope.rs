@@ -3,7 +3,7 @@
 use super::slots::SlotSet;
 use super::{Context, Event, Generator, Next};
 
-/// See [`clients`], [`nemesis`] and [`on_slots`].
+/// See [`clients`](super::Compose::clients), [`nemesis`](super::Compose::nemesis) and [`on_slots`](super::Compose::on_slots).
 #[derive(Clone, Debug)]
 pub struct Scope<G> {
     /// `None`: all slots.
@@ -69,11 +69,11 @@ mod tests {
     use crate::generator::testing::*;
     use crate::generator::*;
 
-    use crate::fault::{Fault, FaultId, Target};
+    use crate::fault::{FaultAction, FaultId, Target};
     use crate::generator::testing::event_recorder;
 
     fn kill() -> Action<&'static str> {
-        Action::Inject(FaultId(0), Fault::Kill { nodes: Target::Primaries })
+        Action::Inject(FaultId(0), FaultAction::Kill { nodes: Target::Primaries }.into())
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Generators one after the other.
 
 use super::compose::Boxed;
-use super::synchronize::synchronize;
+
 use super::{Context, Event, Generator, Next};
 use std::collections::VecDeque;
 
-/// See [`sequence`] and [`phases`].
+/// See [`sequence`] .
 pub struct Sequence<O, R> {
     members: VecDeque<Boxed<O, R>>,
 }
@@ -14,12 +14,6 @@ pub struct Sequence<O, R> {
 /// one may still be open.
 pub fn sequence<O, R>(members: Vec<Boxed<O, R>>) -> Sequence<O, R> {
     Sequence { members: members.into() }
-}
-
-/// These generators, one after the other. Each begins when all visible slots are free.
-pub fn phases<O: 'static, R: 'static>(members: Vec<Boxed<O, R>>) -> Sequence<O, R> {
-    let synchronized = |member| -> Boxed<O, R> { Box::new(synchronize(member)) };
-    Sequence { members: members.into_iter().map(synchronized).collect() }
 }
 
 impl<O, R> Generator<O, R> for Sequence<O, R> {

@@ -33,7 +33,8 @@ fn mock_proof() -> Proof {
 
 /// Everything succeeds within 10 ns.
 #[derive(Clone, Copy, Debug)]
-pub struct Quick;
+#[cfg(test)]
+pub(crate) struct Quick;
 
 /// Everything succeeds after this time.
 #[derive(Clone, Copy, Debug)]
@@ -41,15 +42,18 @@ pub struct Perfect(pub Duration);
 
 /// Everything ends indeterminate after this time.
 #[derive(Clone, Copy, Debug)]
-pub struct PerfectInfo(pub Duration);
+#[cfg(test)]
+pub(crate) struct PerfectInfo(pub Duration);
 
 /// Operations end alternately with ok, fail and info, after this time.
 #[derive(Clone, Copy, Debug)]
-pub struct Imperfect {
+#[cfg(test)]
+pub(crate) struct Imperfect {
     latency: Duration,
     turn: u8,
 }
 
+#[cfg(test)]
 impl Imperfect {
     /// The first operation ends ok.
     pub fn new(latency: Duration) -> Imperfect {
@@ -57,6 +61,7 @@ impl Imperfect {
     }
 }
 
+#[cfg(test)]
 impl<O, R: Default> Pretend<O, R> for Quick {
     fn call(&mut self, _op: &O) -> (Duration, Outcome<R>) {
         (Duration::from_nanos(10), Outcome::Ok(R::default()))
@@ -69,12 +74,14 @@ impl<O, R: Default> Pretend<O, R> for Perfect {
     }
 }
 
+#[cfg(test)]
 impl<O, R> Pretend<O, R> for PerfectInfo {
     fn call(&mut self, _op: &O) -> (Duration, Outcome<R>) {
         (self.0, Outcome::info("pretended"))
     }
 }
 
+#[cfg(test)]
 impl<O, R: Default> Pretend<O, R> for Imperfect {
     fn call(&mut self, _op: &O) -> (Duration, Outcome<R>) {
         let turn = self.turn;
@@ -104,8 +111,6 @@ pub enum End {
 pub struct Run<O, R> {
     /// All events, in order.
     pub events: Vec<Event<O, R>>,
-    /// The messages for the user.
-    pub log: Vec<(Time, String)>,
     /// How it ended.
     pub end: End,
     /// When the generator was done or the simulation was stopped.
@@ -132,7 +137,7 @@ pub fn simulate<O: Clone, R: Clone>(
     cx: Context,
     cap: usize,
 ) -> Run<O, R> {
-    let run = Run { events: Vec::new(), log: Vec::new(), end: End::Done, ended: Time::ZERO };
+    let run = Run { events: Vec::new(), end: End::Done, ended: Time::ZERO };
     let mut simulation = Simulation { generator, system, cx, run, pending: BTreeMap::new(), begun: 0 };
     simulation.run.end = simulation.drive(cap);
     simulation.run.ended = simulation.cx.now;
@@ -174,7 +179,6 @@ impl<O: Clone, R: Clone> Simulation<'_, O, R> {
     fn begin(&mut self, slot: Slot, action: Action<O>) {
         assert!(self.cx.is_free(slot), "the generator chose slot {}, which is busy", slot.0);
         match action {
-            Action::Log(text) => self.run.log.push((self.cx.now, text)),
             Action::Client(op) => {
                 let (latency, outcome) = self.system.call(&op);
                 self.open(slot, What::Invoked(op.clone()), latency, What::Done(op, outcome));
@@ -272,10 +276,8 @@ mod tests {
 
     #[test]
     fn calling_a_generator_is_cheap() {
-        let seed = crate::random::Seed(1);
-        let members = vec![(3, repeat("a").boxed::<&str, ()>()), (1, repeat("b").boxed())];
-        let load = independent::concurrent(5, u64::MAX, |_| repeat("c").limit(100));
-        let both = any(vec![weighted_mix(seed, members).on_slots(SlotSet::first(5)).boxed(), load.boxed()]);
+        let load = each_slot(|_| repeat("c"));
+        let both = any(vec![repeat("a").on_slots(SlotSet::first(5)).boxed::<&str, ()>(), load.boxed()]);
         let run = simulate(&mut both.clients(), &mut Imperfect::new(ns(10)), Context::new(20), 40_000);
         assert_eq!(run.end, End::Capped);
     }

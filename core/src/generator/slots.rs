@@ -77,7 +77,7 @@ impl SlotSet {
     }
 
     /// The `n`th slot of the intersection, from 0.
-    pub fn nth_common(&self, other: &SlotSet, mut n: u32) -> Option<Slot> {
+    pub(crate) fn nth_common(&self, other: &SlotSet, mut n: u32) -> Option<Slot> {
         for word in 0..=self.high.len() {
             let mut bits = self.word(word) & other.word(word);
             if n >= bits.count_ones() {

@@ -13,7 +13,7 @@ const CATCH_UP: Duration = Duration::from_millis(20);
 /// How far urgent actions may run ahead of the rate. At a low rate, two of them still may.
 const AHEAD_MAX: Duration = Duration::from_millis(500);
 
-/// See [`stagger`].
+/// See [`stagger`](super::Compose::stagger).
 #[derive(Clone, Debug)]
 pub struct Stagger<G> {
     mean: Duration,

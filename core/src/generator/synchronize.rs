@@ -2,7 +2,7 @@
 
 use super::{Context, Event, Generator, Next};
 
-/// See [`synchronize`].
+/// See [`synchronize`](super::Compose::synchronize).
 #[derive(Clone, Debug)]
 pub struct Synchronize<G> {
     open: bool,

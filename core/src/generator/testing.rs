@@ -13,6 +13,12 @@ pub(super) fn ns(n: u64) -> Duration {
     Duration::from_nanos(n)
 }
 
+/// These generators, one after the other. Each begins when all visible slots are free.
+pub(super) fn phases<O: 'static, R: 'static>(members: Vec<Boxed<O, R>>) -> Sequence<O, R> {
+    let synchronized = |member| -> Boxed<O, R> { Box::new(synchronize(member)) };
+    sequence(members.into_iter().map(synchronized).collect())
+}
+
 /// Everything takes 10 ns and succeeds.
 pub(super) fn quick<O: Clone>(slots: u32, generator: impl Generator<O, ()>) -> Vec<Line<O>> {
     lines(&ended(slots, generator, &mut Quick))
@@ -101,24 +107,9 @@ fn events_reach_the_children_of_every_combinator() {
         ("sequence", |g| sequence(vec![g]).boxed()),
         ("phases", |g| phases(vec![g]).boxed()),
         ("any", |g| any(vec![g]).boxed()),
-        ("mix", |g| mix(crate::random::Seed(0), vec![g]).boxed()),
-        ("reserve", |g| reserve(vec![(1, g)], repeat("x").limit(0).boxed()).boxed()),
-        ("default of reserve", |g| reserve(vec![], g).boxed()),
-        ("cycle", |g| {
-            let mut g = Some(g);
-            cycle(1, move || g.take().expect("made once")).boxed()
-        }),
         ("each_slot", |g| {
             let mut g = Some(g);
             each_slot(move |_| g.take().expect("made once")).boxed()
-        }),
-        ("sequential", |g| {
-            let mut g = Some(g);
-            independent::sequential(1, move |_| g.take().expect("made once")).boxed()
-        }),
-        ("concurrent", |g| {
-            let mut g = Some(g);
-            independent::concurrent(1, 1, move |_| g.take().expect("made once")).boxed()
         }),
     ];
     for (name, wrap) in wraps {
@@ -135,14 +126,9 @@ fn a_call_without_an_operation_changes_nothing() {
     let make = || {
         let seed = crate::random::Seed(3);
         any(vec![
-            reserve(
-                vec![(1, repeat("a").stagger(ns(30), seed).limit(20).boxed())],
-                mix(seed, vec![from_iter(["b"; 9]).boxed(), repeat("c").delay(ns(7)).limit(9).boxed()])
-                    .boxed(),
-            )
-            .clients()
-            .boxed(),
-            log("hello").boxed(),
+            repeat("a").stagger(ns(30), seed).limit(20).on_slots(SlotSet::first(1)).boxed(),
+            from_iter(["b"; 9]).clients().boxed(),
+            repeat("c").delay(ns(7)).limit(9).clients().boxed(),
         ])
     };
     /// Calls the generator again after each wait.

@@ -5,7 +5,7 @@ use super::{Context, Event, Generator, Next};
 use crate::time::Time;
 use std::time::Duration;
 
-/// See [`time_limit`].
+/// See [`time_limit`](super::Compose::time_limit).
 #[derive(Clone, Debug)]
 pub struct TimeLimit<G> {
     duration: Duration,

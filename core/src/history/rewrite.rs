@@ -9,7 +9,6 @@ pub type Edit<'e> = dyn FnMut(&mut Event, Option<&mut Event>) -> Result<(), Stri
 
 impl History {
     /// The same history after `edit` has changed each operation, in the order of their invocations.
-    #[doc(hidden)]
     pub fn rewritten(&self, edit: &mut Edit<'_>) -> Result<History, Malformed> {
         self.rewritten_into(HistoryBuilder::packing(), edit)
     }

@@ -190,7 +190,6 @@ impl Mapping {
 }
 
 /// The name of a field for a time in lower case, without the unit at its end, and the nanoseconds in that unit.
-#[doc(hidden)]
 pub fn without_time_unit(name: &str) -> (String, Option<u64>) {
     // Seconds come last, since the names of the other units end like theirs.
     const UNITS: [(&str, u64); 4] = [

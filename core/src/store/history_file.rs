@@ -37,7 +37,6 @@ pub fn read(
 
 /// The same with [packed](History::packed) transactions. That saves time and memory, unless something asks for the values
 /// of most events.
-#[doc(hidden)]
 pub fn read_packed(
     source: &mut (dyn Read + Send),
     format: Option<Format>,
@@ -47,7 +46,9 @@ pub fn read_packed(
 
 /// A file from another harness.
 pub struct ForeignFile {
+    /// The format in which it was read.
     pub format: Format,
+    /// Its contents.
     pub recording: Recording,
     /// Only for Porcupine's operations.
     pub habits: Option<GoHabits>,
@@ -64,7 +65,6 @@ pub fn read_foreign(
 }
 
 /// The same for the log of a trial, which may have hours of operations.
-#[doc(hidden)]
 pub fn read_trial(source: &mut (dyn Read + Send)) -> Result<Recording, HistoryError> {
     Ok(read_into(HistoryBuilder::for_trial(), source, Some(Format::Jsonl))?.recording)
 }
@@ -125,7 +125,6 @@ pub struct GrowingLog {
 
 impl GrowingLog {
     /// An empty log that is stored as by [`read_trial`].
-    #[doc(hidden)]
     pub fn packed() -> GrowingLog {
         GrowingLog { stream: Stream::new(HistoryBuilder::for_trial()), text: Vec::new() }
     }

@@ -218,7 +218,7 @@ impl HostClock {
     }
 
     /// Whether the fault needs repeated calls of [`HostClock::tick`].
-    pub fn needs_ticks(&self) -> bool {
+    pub(crate) fn needs_ticks(&self) -> bool {
         let fault = self.active.borrow().as_ref().and_then(|active| active.fault);
         fault.is_some_and(|fault| !matches!(fault, ClockFault::Bump { .. }))
     }

@@ -84,7 +84,7 @@ impl Folder {
     }
 
     /// The agent that holds the lock, if it has written its process into the file and is still alive.
-    pub fn running_agent(&self) -> Option<RunningAgent> {
+    pub(crate) fn running_agent(&self) -> Option<RunningAgent> {
         let running_agent: RunningAgent = serde_json::from_slice(&fs::read(self.lock_file()).ok()?).ok()?;
         let is_here = processes::boot_id().ok()? == running_agent.boot && running_agent.identity.is_alive();
         is_here.then_some(running_agent)

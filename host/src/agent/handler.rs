@@ -93,7 +93,7 @@ impl RequestHandler {
     }
 
     /// Adds the address of a controller, whose connection must never be cut.
-    pub fn protect(&self, controller: IpAddr) {
+    pub(crate) fn protect(&self, controller: IpAddr) {
         self.controllers.borrow_mut().insert(controller);
     }
 
@@ -112,7 +112,7 @@ impl RequestHandler {
     }
 
     /// Stores the list of all nodes. Returns the exits of those on this host, at the first call.
-    pub fn set_peers(&self, peers: &[Peer]) -> Result<Option<Exits>, String> {
+    pub(crate) fn set_peers(&self, peers: &[Peer]) -> Result<Option<Exits>, String> {
         if let Some(trial) = &*self.trial.borrow() {
             let is_same = trial.peers == peers;
             return if is_same { Ok(None) } else { Err("the trial's list of nodes has changed".into()) };
@@ -179,7 +179,7 @@ impl RequestHandler {
         let machines = &trial.machines;
         match request {
             Request::Start { node, spawn } => {
-                let spawn = self.with_local_output(self.own_node(&node)?, spawn);
+                let spawn = self.with_local_output(self.own_node(&node)?, *spawn);
                 self.started.borrow_mut().insert(node.clone());
                 self.runner_of(machines, &node).start(&node, &spawn).await.map_err(text).map(done)
             }
@@ -378,7 +378,7 @@ impl RequestHandler {
     }
 
     /// Heals all faults and kills the nodes. Returns a report, a line each.
-    pub async fn undo_everything(&self) -> Vec<String> {
+    pub(crate) async fn undo_everything(&self) -> Vec<String> {
         let mut report = vec![];
         let trial = self.trial.borrow().clone();
         if let Some(trial) = trial {

@@ -383,7 +383,7 @@ impl Machines for AgentMachines {
         Box::pin(async move {
             let user = self.host(node)?.user.clone();
             let spawn = Spawn { user: user.or_else(|| spawn.user.clone()), ..spawn.clone() };
-            let request = Request::Start { node: node.clone(), spawn };
+            let request = Request::Start { node: node.clone(), spawn: Box::new(spawn) };
             Ok(self.request_done(node, request, Purpose::Heal).await?)
         })
     }

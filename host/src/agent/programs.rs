@@ -6,14 +6,14 @@
 //! would make changes after they were undone.
 
 use super::protocol::{Step, StepOutput};
+use crate::bounded::{self, Streams};
 use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::{Signal, killpg};
+use nix::sys::signal::Signal;
 use nix::unistd::{Pid, getppid};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use std::time::Duration;
 
 /// The time limit of a short program. `iptables` waits for other processes that change the rules.
 const RUN_LIMIT: Duration = Duration::from_secs(8);
@@ -26,31 +26,15 @@ pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     kill_with_parent(&mut command);
-    let mut child = command.process_group(0).spawn().map_err(|e| named(&e))?;
-    let deadline = Instant::now() + RUN_LIMIT;
-    let status = loop {
-        match child.try_wait().map_err(|e| named(&e))? {
-            Some(status) => break status,
-            None if Instant::now() > deadline => {
-                kill_group(child.id());
-                let _ = child.wait();
-                return Err(named(&format!("timed out after {RUN_LIMIT:?}")));
-            }
-            None => std::thread::sleep(Duration::from_millis(1)),
-        }
-    };
-    // The output of these programs fits into a pipe.
-    let read = |stream: Option<&mut dyn Read>| {
-        let mut text = vec![];
-        stream.map_or(Ok(0), |stream| stream.read_to_end(&mut text)).map_err(|e| named(&e))?;
-        Ok::<_, String>(String::from_utf8_lossy(&text).into_owned())
-    };
-    let stdout = read(child.stdout.as_mut().map(|s| s as &mut dyn Read))?;
-    let stderr = read(child.stderr.as_mut().map(|s| s as &mut dyn Read))?;
+    let child = command.process_group(0).spawn().map_err(|e| named(&e))?;
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
+    let streams = Streams { input: &mut io::empty(), outputs: [&mut stdout, &mut stderr] };
+    let status = bounded::wait(child, streams, RUN_LIMIT, None).map_err(|e| named(&e))?;
     if status.success() {
-        return Ok(stdout);
+        return Ok(text(&stdout));
     }
-    Err(named(&format!("{status}: {}", stderr.trim())))
+    Err(named(&format!("{status}: {}", text(&stderr).trim())))
 }
 
 /// Runs a step and waits for its end. The variable `token` marks its processes as the trial's.
@@ -62,28 +46,16 @@ pub(super) async fn run_step(step: &Step, token: (&str, &str)) -> Result<StepOut
         |why: &dyn std::fmt::Display| format!("`{}` in {}: {why}", step.argv.join(" "), step.cwd.display());
     let mut command = Command::new(program);
     command.args(arguments).envs(step.env.iter().map(|(name, value)| (name, value)));
-    command.env(token.0, token.1).current_dir(&step.cwd).process_group(0);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.env(token.0, token.1).current_dir(&step.cwd);
     kill_with_parent(&mut command);
-    let mut child = tokio::process::Command::from(command).spawn().map_err(|e| named(&e))?;
-    let pid = child.id().expect("the child has not been reaped");
-    let guard = ProcessGroup(pid);
-    let (out, err) = (child.stdout.take(), child.stderr.take());
-    let work = async { tokio::join!(child.wait(), read_tail(out), read_tail(err)) };
     let limit = Duration::from_millis(step.limit_ms);
-    match tokio::time::timeout(limit, work).await {
-        Ok((status, stdout, stderr)) => {
-            // The number of the group may be reused by now. Processes that the step left running on purpose
-            // end with the trial.
-            std::mem::forget(guard);
-            Ok(StepOutput { code: status.map_err(|e| named(&e))?.code(), stdout, stderr })
-        }
-        Err(_) => {
-            drop(guard);
-            let _ = child.wait().await;
-            Err(named(&format!("timed out after {limit:?}")))
-        }
-    }
+    // Processes that the step leaves running on purpose end with the trial.
+    let output = bounded::run(command, limit, OUTPUT_MAX).await.map_err(|e| named(&e))?;
+    Ok(StepOutput { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) })
+}
+
+fn text(output: &[u8]) -> String {
+    String::from_utf8_lossy(output).into_owned()
 }
 
 /// Makes a program end when the thread that starts it does, and so at the latest with this process.
@@ -98,39 +70,10 @@ fn kill_with_parent(command: &mut Command) {
     }
 }
 
-/// A process group that is killed when this value is dropped.
-struct ProcessGroup(u32);
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        kill_group(self.0);
-    }
-}
-
-fn kill_group(leader: u32) {
-    // The number cannot belong to another group: the leader was not reaped, or other processes of the group
-    // keep the number. An error means that nothing is left to kill.
-    let _ = killpg(Pid::from_raw(leader as i32), Signal::SIGKILL);
-}
-
-/// The end of a stream.
-async fn read_tail(stream: Option<impl AsyncRead + Unpin>) -> String {
-    let Some(mut stream) = stream else { return String::new() };
-    let mut kept = vec![];
-    let mut buffer = vec![0; 8 << 10];
-    while let Ok(length @ 1..) = stream.read(&mut buffer).await {
-        kept.extend_from_slice(&buffer[..length]);
-        if kept.len() > 2 * OUTPUT_MAX {
-            kept.drain(..kept.len() - OUTPUT_MAX);
-        }
-    }
-    let from = kept.len().saturating_sub(OUTPUT_MAX);
-    String::from_utf8_lossy(&kept[from..]).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Instant;
 
     #[test]
     fn the_error_of_a_program_has_its_command_and_its_output() {

@@ -17,7 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 /// The version of the protocol. Both ends are the same program, unless an old agent still runs on the host.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
 
 /// The first line on a connection to an agent's socket, written by `agent attach`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ pub enum Request {
         /// The node.
         node: NodeId,
         /// Its command and environment.
-        spawn: Spawn,
+        spawn: Box<Spawn>,
     },
     /// Does this to the node.
     Act {

@@ -121,7 +121,7 @@ impl UnitState {
     }
 
     /// Its main process, if it is alive.
-    pub fn main_process(&self) -> Option<Identity> {
+    pub(crate) fn main_process(&self) -> Option<Identity> {
         let process = (self.main > 1).then(|| Process::find(self.main)).flatten()?;
         (!process.is_zombie).then_some(process.identity)
     }

@@ -15,7 +15,6 @@ use crate::sidecar::faults::Faults;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::threads::THREADS;
 use hyper::body::Incoming;
 use serde_json::Value;
 use std::cell::Cell;
@@ -58,7 +57,7 @@ impl Cluster {
         node.ok_or_else(|| format!("the trial has no node {name}").into())
     }
 
-    pub async fn ask_disks(&self, request: Request) -> Result<NodeEffect, Cause> {
+    pub(crate) async fn ask_disks(&self, request: Request) -> Result<NodeEffect, Cause> {
         self.disks.as_ref().ok_or("disk faults are not enabled for this trial")?.ask(request).await
     }
 
@@ -115,11 +114,14 @@ impl Cluster {
 
     pub async fn act(&self, node: &Node, action: NodeAction) -> Result<NodeEffect, Cause> {
         let instance = node.faults.instance.clone();
-        let is_on_disk = match &action {
-            NodeAction::DiskFault(_) | NodeAction::Damage(_) | NodeAction::DamageFiles(..) => true,
-            NodeAction::Other(name, _) => name != THREADS,
-            _ => false,
-        };
+        let is_on_disk = matches!(
+            action,
+            NodeAction::DiskFault(_)
+                | NodeAction::Damage(_)
+                | NodeAction::DamageFiles(..)
+                | NodeAction::CrashPoint(..)
+                | NodeAction::TakeUndone
+        );
         if is_on_disk {
             // It may wait for the end of a paused container, so it must not keep that from being resumed.
             return self.ask_disks(Request::Act(instance, action)).await;
@@ -240,7 +242,7 @@ impl Cluster {
         Ok(node.container.state().await? == State::Paused)
     }
 
-    pub async fn lock_all(&self) -> Vec<MutexGuard<'_, Option<Restriction>>> {
+    pub(crate) async fn lock_all(&self) -> Vec<MutexGuard<'_, Option<Restriction>>> {
         let mut locks = Vec::new();
         for node in &self.nodes {
             locks.push(node.limit.lock().await);

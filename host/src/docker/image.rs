@@ -35,7 +35,7 @@ impl SidecarImage {
     }
 
     /// Imports the image, unless the engine has it.
-    pub async fn ensure(engine: &Engine, program: &Path) -> Result<SidecarImage, Cause> {
+    pub(crate) async fn ensure(engine: &Engine, program: &Path) -> Result<SidecarImage, Cause> {
         let libraries = libraries(program).await?;
         let build = program.metadata()?;
         let tag = format!("{}-{:x}-{:x}", env!("CARGO_PKG_VERSION"), build.mtime(), build.len());

@@ -61,7 +61,7 @@ impl Restriction {
         Ok(Restriction { limit, original, counters: Counters::read(container, limit).await?, reached: 0 })
     }
 
-    pub async fn impose(&self, container: &Container) -> Result<(), Refusal> {
+    pub(crate) async fn impose(&self, container: &Container) -> Result<(), Refusal> {
         let settings = match self.limit {
             // The engine has two ways to limit CPU time, and a container cannot change to the other.
             Limit::Cpu { percent } if self.own("NanoCpus").is_some() => {
@@ -100,7 +100,7 @@ impl Restriction {
         Ok(())
     }
 
-    pub fn is_of_memory(&self) -> bool {
+    pub(crate) fn is_of_memory(&self) -> bool {
         matches!(self.limit, Limit::Memory { .. })
     }
 

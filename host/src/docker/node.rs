@@ -80,7 +80,7 @@ impl Replacement {
 
 impl Node {
     /// Replaces the container, which is down, if it has another release or command than it should have.
-    pub async fn bring_up_to_date(&self, command: Command) -> Result<(), Cause> {
+    pub(crate) async fn bring_up_to_date(&self, command: Command) -> Result<(), Cause> {
         let Some(Replacement { replacer, current, next_release }) = &self.replacement else { return Ok(()) };
         let wanted = Version { release: next_release.get(), command };
         if *current.borrow() == wanted {

@@ -104,12 +104,12 @@ impl Services {
     }
 
     /// Notes that the companions of a node may exit from now on, because it does.
-    pub fn excuse_companions(&self, node: &Container) {
+    pub(crate) fn excuse_companions(&self, node: &Container) {
         self.companions_of(node).for_each(|companion| companion.excused.borrow_mut().push(now()..OPEN));
     }
 
     /// Kills the companions of a node that is down.
-    pub async fn kill_companions(&self, node: &Container) -> Result<(), Cause> {
+    pub(crate) async fn kill_companions(&self, node: &Container) -> Result<(), Cause> {
         self.excuse_companions(node);
         for companion in self.companions_of(node) {
             companion.container.kill().await?;
@@ -118,7 +118,7 @@ impl Services {
     }
 
     /// Starts those that were killed, once their node runs.
-    pub async fn start_companions(&self, node: &Container) -> Result<(), Cause> {
+    pub(crate) async fn start_companions(&self, node: &Container) -> Result<(), Cause> {
         for companion in self.companions_of(node).filter(|companion| companion.is_excused(now())) {
             match companion.container.post("start", &Value::Null).await {
                 Ok(_) => companion.expect_running(),

@@ -47,7 +47,7 @@ pub(super) async fn open(tunnel: Option<Tunnel>, address: &str) -> io::Result<Du
 
 impl Cluster {
     /// Connects to the member's pod again and again, until the trial ends.
-    pub async fn stay_connected(self: Rc<Self>, member: Rc<Member>) {
+    pub(crate) async fn stay_connected(self: Rc<Self>, member: Rc<Member>) {
         let (sidecars, mut failures) = (&self.settings.sidecars, 0);
         loop {
             let uid = until(|| {

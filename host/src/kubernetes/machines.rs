@@ -6,12 +6,13 @@ use super::connection::Network;
 use super::ephemeral::pull;
 use super::kubectl::last_line;
 use super::member::{Member, NodePod};
-use super::{DELETE_POD, Kubectl, POLL, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
+use super::{Kubectl, POLL, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
 use crate::local::{Exit, Exits, Spawn};
 use crate::machines::{Containers, Machines, NodeAction, NodeEffect};
 use crate::sidecar::faults::Faults;
 use crate::sidecar::{Block, Command, Request};
 use elenchus_core::LocalFuture;
+use elenchus_core::cluster::FaultPhase;
 use elenchus_core::cluster::{HeldBack, ProcessCounts, Release};
 use elenchus_core::fault::{FaultId, Link};
 use elenchus_core::outcome::Cause;
@@ -283,7 +284,7 @@ impl Cluster {
         member.ok_or_else(|| format!("the trial has no node {name}").into())
     }
 
-    pub fn note_failure(&self, why: String) {
+    pub(crate) fn note_failure(&self, why: String) {
         self.failure.get_or_init(|| why);
     }
 
@@ -335,8 +336,8 @@ impl Cluster {
             NodeAction::Resume => self.ask(member, Request::Resume).await.map(|_| NodeEffect::Done),
             NodeAction::ClockFault(fault) => clock(Request::SetClock(fault), fault.is_some()).await,
             NodeAction::ReadClock => clock(Request::ReadClock, false).await,
-            NodeAction::Other(kind, fault) if kind == DELETE_POD => {
-                let has_deleted = fault.is_some() && self.delete(member).await?;
+            NodeAction::DeletePod(phase) => {
+                let has_deleted = phase == FaultPhase::Inject && self.delete(member).await?;
                 let before = self.deletions.borrow_mut().insert(instance.clone(), has_deleted);
                 Ok(NodeEffect::Affected(before.unwrap_or_default().into()))
             }

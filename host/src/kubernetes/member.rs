@@ -88,14 +88,14 @@ impl Member {
     }
 
     /// Whether a fault has killed the server, and the kubelet has not restarted it.
-    pub fn awaits_restart(&self) -> bool {
+    pub(crate) fn awaits_restart(&self) -> bool {
         let pod = self.pod.borrow();
         let id = text(&pod.status(&self.node.container.container)["containerID"]);
         self.ended_by_fault.borrow().contains(id)
     }
 
     /// Whether the server has waited for the kubelet or for DNS in this last stretch of time.
-    pub fn was_delayed(&self, stretch: Duration) -> bool {
+    pub(crate) fn was_delayed(&self, stretch: Duration) -> bool {
         self.running().is_none() || self.settled.get().is_some_and(|at| at + stretch > Instant::now())
     }
 

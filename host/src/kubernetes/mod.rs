@@ -34,8 +34,6 @@ pub use pod::Pod;
 
 use std::time::Duration;
 
-/// The name of the fault that deletes a pod.
-pub const DELETE_POD: &str = "delete-pod";
 /// How long a container may stay down: the kubelet's longest back-off, and the time to start.
 pub const RESTART_LIMIT: Duration = Duration::from_secs(330);
 /// How long the peers of a replaced pod may still get its old address: CoreDNS's usual TTL.

@@ -27,7 +27,7 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    pub fn undo_request(&self) -> Request {
+    pub(crate) fn undo_request(&self) -> Request {
         Request::Undo(self.undo.borrow().values().cloned().collect())
     }
 }

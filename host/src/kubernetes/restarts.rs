@@ -44,7 +44,7 @@ impl Restarts {
 
 impl Member {
     /// Ends a shutdown. Returns whether there was one whose container is gone, so that nothing is left to kill.
-    pub fn end_shutdown(&self) -> bool {
+    pub(crate) fn end_shutdown(&self) -> bool {
         let Some(id) = self.restarts.stopping.take() else { return false };
         let is_gone = self.running().as_ref() != Some(&id);
         if is_gone {
@@ -54,7 +54,7 @@ impl Member {
     }
 
     /// The name and the digest of the image that the server runs.
-    pub fn running_image(&self) -> String {
+    pub(crate) fn running_image(&self) -> String {
         let pod = self.pod.borrow();
         let status = pod.status(&self.node.container.container);
         let digest = text(&status["imageID"]).rsplit(':').next().unwrap_or_default();
@@ -81,7 +81,7 @@ impl Cluster {
     }
 
     /// Changes the image in the pod's spec, at which the kubelet stops the container with this ID and starts a new one.
-    pub async fn replace_image(&self, member: &Member, id: String) -> Result<(), Cause> {
+    pub(crate) async fn replace_image(&self, member: &Member, id: String) -> Result<(), Cause> {
         let release = member.restarts.wanted.get();
         let image = match release {
             Release::Old => &member.restarts.old_image,

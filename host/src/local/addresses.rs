@@ -20,7 +20,7 @@ impl Addresses {
     }
 
     /// Makes `from` dial `via` to reach `to`.
-    pub fn set_proxy(&mut self, from: NodeId, to: NodeId, via: SocketAddr) {
+    pub(crate) fn set_proxy(&mut self, from: NodeId, to: NodeId, via: SocketAddr) {
         self.proxied.insert((from, to), via);
     }
 

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 
 /// A socket that lists and ends connections.
 #[derive(Debug)]
-pub struct Connections {
+pub(crate) struct Connections {
     socket: Socket,
     spared: Vec<u16>,
 }

@@ -81,7 +81,7 @@ impl Journal {
     }
 
     /// Enters the process with this pid.
-    pub fn enter_pid(&self, role: Role, pid: i32) -> io::Result<()> {
+    pub(crate) fn enter_pid(&self, role: Role, pid: i32) -> io::Result<()> {
         let process = Process::find(pid).ok_or_else(|| io::Error::other(format!("process {pid} is gone")))?;
         self.enter(role, process.identity)
     }

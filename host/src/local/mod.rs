@@ -11,19 +11,19 @@
 //! | [`probe`] | tests which isolation methods the kernel permits |
 //! | `process_tree`, `setup` | the process tree, from the first fork to the end |
 //! | `daemon`, `shared_memory` | the process tree of an agent, which outlives the process that started it; its nodes' IPC objects |
-//! | [`testbed`] | what the controller uses |
-//! | `supervisor`, `subreaper`, `descendants`, `spawn`, [`protocol`], [`handle`] | starting and ending nodes with all their processes, and the requests for it |
-//! | [`links`], `firewall`, `filter`, [`connections`], [`proxy`] | cuts links, with packet filters or a proxy |
+//! | `testbed` | what the controller uses |
+//! | `supervisor`, `subreaper`, `descendants`, `spawn`, [`protocol`], `handle` | starting and ending nodes with all their processes, and the requests for it |
+//! | `links`, `firewall`, `filter`, [`connections`], [`proxy`] | cuts links, with packet filters or a proxy |
 //! | [`packets`] | packet faults between nodes |
-//! | `namespaces`, [`netlink`] | creates network namespaces and interfaces with netlink messages |
-//! | [`addresses`], [`interrupts`] | addresses of the nodes; signals of the user |
+//! | `namespaces`, `netlink` | creates network namespaces and interfaces with netlink messages |
+//! | [`addresses`], `interrupts` | addresses of the nodes; signals of the user |
 //! | [`outside`] | the processes of an application, which stay on the user's network |
 //! | [`network`], `interception` | sockets in other namespaces; the system calls of a node that are answered for it |
 //! | [`disk`] | disk faults and power loss for data directories |
 //! | `private_tmp`, `mounts` | a private `/tmp` for a node and its commands; the trial's own `/dev/shm`, and the way to its directory |
 //! | `bounded_output` | limits the size of a process's log |
 //! | [`resources`] | limits on what a node may use |
-//! | [`threads`] | holds single threads of unmodified programs |
+//! | `threads` | holds single threads of unmodified programs |
 //! | [`vdso`] | clock faults for unmodified programs |
 //! | [`journal`], [`processes`] | finds and ends what is left after a `kill -9` |
 
@@ -45,18 +45,18 @@ pub(crate) mod filter;
 mod firewall;
 #[cfg(target_os = "linux")]
 pub(crate) mod graceful_stop;
-pub mod handle;
+pub(crate) mod handle;
 #[cfg(target_os = "linux")]
 mod interception;
-pub mod interrupts;
+pub(crate) mod interrupts;
 pub mod isolation;
 pub mod journal;
-pub mod links;
+pub(crate) mod links;
 #[cfg(target_os = "linux")]
 mod mounts;
 #[cfg(target_os = "linux")]
 mod namespaces;
-pub mod netlink;
+pub(crate) mod netlink;
 pub mod network;
 pub mod outside;
 pub mod packets;
@@ -79,12 +79,12 @@ mod spawn;
 mod subreaper;
 #[cfg(target_os = "linux")]
 mod supervisor;
-pub mod testbed;
+pub(crate) mod testbed;
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
     path = "threads/unsupported.rs"
 )]
-pub mod threads;
+pub(crate) mod threads;
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
     path = "vdso/unsupported.rs"

@@ -56,7 +56,7 @@ pub(super) const EXIT_BROKEN: i32 = 255;
 /// from each other. Returns when the controller has ended and nothing of the trial is left.
 ///
 /// `folder` belongs to the trial; the journal is written there. SIGINT, SIGTERM and SIGHUP to this process
-/// reach the body as [`Interrupts`]; the third signal ends everything.
+/// reach the body as `Interrupts`; the third signal ends everything.
 pub fn run_trial(
     request: TestbedRequest<'_>,
     folder: &Path,

@@ -61,12 +61,12 @@ impl Process {
     }
 
     /// This process, with the pid in `/proc`, which may belong to another pid namespace.
-    pub fn find_own() -> Option<Process> {
+    pub(crate) fn find_own() -> Option<Process> {
         Process::parse(&fs::read_to_string("/proc/self/stat").ok()?)
     }
 
     /// Whether `/proc` shows the pids of the pid namespace of this process.
-    pub fn has_own_proc() -> bool {
+    pub(crate) fn has_own_proc() -> bool {
         Process::find_own().is_some_and(|own| own.identity.pid == std::process::id() as i32)
     }
 
@@ -124,12 +124,12 @@ pub(crate) fn runs(pid: i32, program: &Path) -> bool {
 }
 
 /// The id of the current boot.
-pub fn boot_id() -> std::io::Result<String> {
+pub(crate) fn boot_id() -> std::io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
 /// The pid namespace of this process.
-pub fn pid_namespace() -> std::io::Result<String> {
+pub(crate) fn pid_namespace() -> std::io::Result<String> {
     Ok(fs::read_link("/proc/self/ns/pid")?.to_string_lossy().into_owned())
 }
 
@@ -139,7 +139,7 @@ pub fn children(parent: i32) -> BTreeSet<i32> {
 }
 
 /// The running descendants of `ancestor`, without the processes in `except` and their descendants.
-pub fn descendants(ancestor: i32, except: &BTreeSet<i32>) -> Vec<Identity> {
+pub(crate) fn descendants(ancestor: i32, except: &BTreeSet<i32>) -> Vec<Identity> {
     let all = Process::all();
     let mut family = BTreeSet::from([ancestor]);
     loop {
@@ -158,7 +158,7 @@ pub fn descendants(ancestor: i32, except: &BTreeSet<i32>) -> Vec<Identity> {
 }
 
 /// The running processes in the session and the process group of `leader`, and its descendants.
-pub fn family(leader: i32) -> Vec<Identity> {
+pub(crate) fn family(leader: i32) -> Vec<Identity> {
     let mut family: BTreeSet<Identity> = descendants(leader, &BTreeSet::new()).into_iter().collect();
     let is_own = |p: &Process| (p.session == leader || p.group == leader) && !p.is_zombie;
     family.extend(Process::all().into_iter().filter(is_own).map(|p| p.identity));
@@ -170,7 +170,7 @@ pub fn family(leader: i32) -> Vec<Identity> {
 /// sleep.
 ///
 /// Only for a process that is init or a subreaper: orphans of other processes are not found.
-pub fn kill_descendants(except: &BTreeSet<i32>, patience: Duration) -> Vec<Identity> {
+pub(crate) fn kill_descendants(except: &BTreeSet<i32>, patience: Duration) -> Vec<Identity> {
     let own = std::process::id() as i32;
     let deadline = Instant::now() + patience;
     loop {

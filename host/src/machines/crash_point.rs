@@ -7,7 +7,6 @@ use crate::machines::NodeEffect;
 use crate::machines::disks::blocking;
 use elenchus_core::crash_point::{Action, CrashPoint};
 use elenchus_core::fault::Loss;
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
@@ -35,7 +34,7 @@ pub(super) struct CrashPoints {
 
 impl CrashPoints {
     /// Keeps ending the node's stall, if it has one. A thread cannot be stopped while it waits for the disk.
-    pub async fn end_stall<T>(&self, node: &NodeId, disk: Option<Arc<Disk>>) -> T {
+    pub(crate) async fn end_stall<T>(&self, node: &NodeId, disk: Option<Arc<Disk>>) -> T {
         let stalls = matches!(self.armed.borrow().get(node), Some((Action::Stall, _)));
         let Some(disk) = disk.filter(|_| stalls) else { return std::future::pending().await };
         loop {
@@ -48,7 +47,8 @@ impl CrashPoints {
     pub async fn set(
         &self,
         (killer, node, disk): (&impl Killer, &NodeId, Arc<Disk>),
-        fault: Option<&FaultSpec>,
+        next: Option<CrashPoint>,
+        files: Option<&str>,
         seed: Seed,
     ) -> Result<NodeEffect, Cause> {
         let (learnt, mut reached) = (disk.points().disarm(), None);
@@ -61,11 +61,9 @@ impl CrashPoints {
             }
         }
         disk.points().release(false);
-        if let Some(fault) = fault {
-            let mode: CrashPoint = fault.mode().ok_or("the crash point has no valid mode")?;
+        if let Some(mode) = next {
             let action = mode.action;
-            let point =
-                disk.points().arm(mode, fault.files.as_deref().map(FilePattern::new).transpose()?, seed);
+            let point = disk.points().arm(mode, files.map(FilePattern::new).transpose()?, seed);
             let (killer, target, crashing) = (killer.clone(), node.clone(), self.crashing.clone());
             let watcher = tokio::spawn(async move {
                 let Ok(point) = point.await else { return Ok(None) };

@@ -8,10 +8,9 @@ use super::killer::{self, Killer};
 use super::{NodeAction, NodeEffect};
 use crate::local::disk::damage;
 use crate::local::disk::pattern::FilePattern;
-use crate::local::disk::undone::STRICT_DISK;
+
 use crate::local::disk::{Disk, Lost, Strictness};
 use elenchus_core::cluster::ProcessCounts;
-use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::fault::FileDamage;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -141,13 +140,11 @@ impl Disks {
             NodeAction::DamageFiles(damage, pattern) => {
                 NodeEffect::Damaged(self.damage(node, damage, Some(&pattern)).await?)
             }
-            NodeAction::Other(name, fault) if name == CRASH_POINT => {
+            NodeAction::CrashPoint(point, files) => {
                 let target = (killer, node, self.disk(node)?);
-                self.crash_points.set(target, fault.as_ref(), self.next_seed(node)).await?
+                self.crash_points.set(target, point, files.as_deref(), self.next_seed(node)).await?
             }
-            NodeAction::Other(name, _) if name == STRICT_DISK => {
-                NodeEffect::Undone(self.disk(node)?.take_undone())
-            }
+            NodeAction::TakeUndone => NodeEffect::Undone(self.disk(node)?.take_undone()),
             other => return Err(other.impossible()),
         })
     }

@@ -184,12 +184,10 @@ impl Machines for LocalMachines {
                 NodeAction::Limit(limit) => {
                     NodeEffect::Affected(self.limited(node, limit).map_err(cause)?.count)
                 }
-                NodeAction::Other(name, fault) if name == THREADS => {
-                    let holds = fault.map(|fault| fault.mode().unwrap_or_default());
+                NodeAction::Threads(holds) => {
                     let (count, text) = self.threads.set(node, holds).await?;
                     NodeEffect::Described(count, text)
                 }
-                // Each later fault has an arm above this one, guarded by its name.
                 on_disk => self.disks.act(&self.supervisor, node, on_disk).await?,
             })
         })

@@ -19,12 +19,13 @@ use crate::local::disk::undone::Undone;
 use crate::local::{Exits, Spawn, StopRequest};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{FaultPhase, HeldBack, Lost, ProcessCounts, Release};
+use elenchus_core::crash_point::CrashPoint;
 use elenchus_core::fault::{
-    ClockFault, DiskFault, FaultId, FileDamage, Limit, Link, Loss, PacketFault, Proof,
+    ClockFault, DiskFault, Fault, FaultId, FileDamage, Limit, Link, Loss, PacketFault, Proof,
 };
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_core::threads::Holds;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -59,7 +60,7 @@ pub trait Machines {
     }
 
     /// As [`Cluster::confirm`](elenchus_core::cluster::Cluster::confirm).
-    fn confirm(&self, _id: FaultId, _fault: &FaultSpec, _phase: FaultPhase, proof: Proof) -> Proof {
+    fn confirm(&self, _id: FaultId, _fault: &Fault, _phase: FaultPhase, proof: Proof) -> Proof {
         proof
     }
 
@@ -146,8 +147,14 @@ pub enum NodeAction {
     DamageFiles(FileDamage, String),
     /// As [`Cluster::restrict`](elenchus_core::cluster::Cluster::restrict).
     Limit(Option<Limit>),
-    /// As [`Cluster::set_condition`](elenchus_core::cluster::Cluster::set_condition), with the fault's name.
-    Other(String, Option<FaultSpec>),
+    /// As [`Cluster::arm_crash_point`](elenchus_core::cluster::Cluster::arm_crash_point).
+    CrashPoint(Option<CrashPoint>, Option<String>),
+    /// Asks what the node's strict disk has lost since it was last asked.
+    TakeUndone,
+    /// As [`Cluster::hold_threads`](elenchus_core::cluster::Cluster::hold_threads).
+    Threads(Option<Holds>),
+    /// As [`Cluster::delete_pod`](elenchus_core::cluster::Cluster::delete_pod).
+    DeletePod(FaultPhase),
 }
 
 /// A condition of a node that lasts until an action resets it.
@@ -163,8 +170,10 @@ pub enum NodeCondition {
     Disk,
     /// Its resources are limited.
     Limit,
-    /// It has a fault of this name.
-    Other(String),
+    /// It has an armed crash point.
+    CrashPoint,
+    /// Its threads are held.
+    Threads,
 }
 
 impl NodeCondition {
@@ -176,7 +185,8 @@ impl NodeCondition {
             NodeCondition::Packets => NodeAction::PacketFault(None),
             NodeCondition::Disk => NodeAction::DiskFault(None),
             NodeCondition::Limit => NodeAction::Limit(None),
-            NodeCondition::Other(kind) => NodeAction::Other(kind.clone(), None),
+            NodeCondition::CrashPoint => NodeAction::CrashPoint(None, None),
+            NodeCondition::Threads => NodeAction::Threads(None),
         }
     }
 }
@@ -190,8 +200,11 @@ impl NodeAction {
             NodeAction::PacketFault(_) => Some(NodeCondition::Packets),
             NodeAction::DiskFault(_) => Some(NodeCondition::Disk),
             NodeAction::Limit(_) => Some(NodeCondition::Limit),
-            NodeAction::Other(kind, _) => Some(NodeCondition::Other(kind.clone())),
+            NodeAction::CrashPoint(..) => Some(NodeCondition::CrashPoint),
+            NodeAction::Threads(_) => Some(NodeCondition::Threads),
             NodeAction::Kill
+            | NodeAction::TakeUndone
+            | NodeAction::DeletePod(_)
             | NodeAction::ReadClock
             | NodeAction::ShutDown(_)
             | NodeAction::Thaw
@@ -203,7 +216,7 @@ impl NodeAction {
     }
 
     /// Whether it resets a condition.
-    pub fn is_reset(&self) -> bool {
+    pub(crate) fn is_reset(&self) -> bool {
         self.condition().is_some_and(|condition| condition.reset() == *self)
     }
 
@@ -227,7 +240,10 @@ impl NodeAction {
             | NodeAction::Resume
             | NodeAction::ShutDown(_)
             | NodeAction::Thaw => "signals are",
-            NodeAction::Other(kind, _) => &format!("`{kind}` is"),
+            NodeAction::CrashPoint(..) => "`crash-point` is",
+            NodeAction::TakeUndone => "`strict-disk` is",
+            NodeAction::Threads(_) => "`threads` is",
+            NodeAction::DeletePod(_) => "`delete-pod` is",
         };
         format!("{what} not supported here").into()
     }
@@ -330,7 +346,8 @@ mod tests {
             NodeCondition::Packets,
             NodeCondition::Disk,
             NodeCondition::Limit,
-            NodeCondition::Other("open-files".into()),
+            NodeCondition::CrashPoint,
+            NodeCondition::Threads,
         ] {
             let reset = condition.reset();
             assert!(reset.condition() == Some(condition.clone()) && reset.is_reset(), "{condition:?}");

@@ -45,6 +45,7 @@ const CONSUL_PATHS: [&str; 5] = [" /v1/kv/", " /v1/txn", " /v1/session/", " /v1/
 const INLINE_COMMANDS: &str = "append auth client config decr decrby del eval expire flushall flushdb hdel hello hincrby \
     hset incr incrby info keys lpop lpush mset multi ping publish rpop rpush sadd select set setex setnx shutdown srem \
     unlink xadd zadd zrem";
+const HTTP_METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 /// Its text protocol has some of the same words.
 const MEMCACHED_PORT: u16 = 11211;
 
@@ -66,6 +67,19 @@ pub fn opens_mysql(bytes: &[u8]) -> bool {
 /// Whether a client's first bytes are a command of Redis.
 pub fn opens_redis(bytes: &[u8]) -> bool {
     matches!(bytes, [b'*', b'1'..=b'9', ..])
+}
+
+/// Whether a client's first bytes begin with the request line of HTTP/1.
+pub(super) fn opens_http(bytes: &[u8]) -> bool {
+    let line = bytes.split(|byte| *byte == b'\r').next().unwrap_or_default();
+    let method = line.split(|byte| *byte == b' ').next().unwrap_or_default();
+    let has_version = line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0");
+    has_version && HTTP_METHODS.iter().any(|known| known.as_bytes() == method)
+}
+
+/// Whether such a request only begins a WebSocket, as those of debuggers and browsers do.
+pub(super) fn opens_websocket(request: &[u8]) -> bool {
+    memchr::memmem::find(&request.to_ascii_lowercase(), b"\r\nsec-websocket-key:").is_some()
 }
 
 impl Protocol {
@@ -156,6 +170,18 @@ mod tests {
             let all = PROTOCOLS.iter().map(|(protocol, ..)| *protocol);
             let found = Vec::from_iter(all.filter(|protocol| protocol.is_request(bytes, bytes, Some(443))));
             assert_eq!(found, Vec::from_iter(expected), "{}", bytes.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn only_a_request_line_opens_http() {
+        let upgrade = b"GET /debug HTTP/1.1\r\nSec-WebSocket-Key: a\r\n\r\n";
+        assert!(opens_http(b"POST /charges HTTP/1.0\r\n") && !opens_websocket(b"POST /charges HTTP/1.0\r\n"));
+        assert!(opens_http(upgrade) && opens_websocket(upgrade));
+        for other in
+            [&b"GET key\r\n"[..], b"PRI * HTTP/2.0\r\n", b"CONNECT a:1 HTTP/1.1\r\n", b"JDWP-Handshake"]
+        {
+            assert!(!opens_http(other), "{}", other.escape_ascii());
         }
     }
 

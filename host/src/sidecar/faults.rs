@@ -13,7 +13,7 @@ use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{FaultId, Link, PacketFault};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::threads::{self, Holds, THREADS};
+use elenchus_core::threads::{self, Holds};
 use futures_util::future::join_all;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +95,7 @@ impl<T: Transport> Faults<T> {
             node.end(async { Ok(()) }).await?;
             self.move_to(node, start.await?).await?;
             // A freeze happens once.
-            let holds = node.holds.borrow().clone().filter(|holds| holds.action == threads::Action::Hold);
+            let holds = node.holds.borrow().clone().filter(|holds| holds.action() == threads::Action::Hold);
             if holds.is_some() {
                 node.hold_threads(holds).await?;
             }
@@ -135,8 +135,7 @@ impl<T: Transport> Faults<T> {
             NodeAction::ReadClock => {
                 NodeEffect::ClockOffset(node.ask(|| Request::ReadClock).await?.and_then(|it| it.clock_offset))
             }
-            NodeAction::Other(name, fault) if name == THREADS => {
-                let holds: Option<Holds> = fault.map(|fault| fault.mode().unwrap_or_default());
+            NodeAction::Threads(holds) => {
                 node.holds.replace(holds.clone());
                 node.hold_threads(holds).await?;
                 let (count, text) = node.held.take();
@@ -255,12 +254,12 @@ impl<T: Transport> Node<T> {
     }
 
     /// Whether it has a packet or clock fault. No peer can stand in for those, so it must not run without its sidecar.
-    pub fn needs_sidecar(&self) -> bool {
+    pub(crate) fn needs_sidecar(&self) -> bool {
         self.packets.get().is_some() || self.has_clock_fault.get()
     }
 
     /// Whether its sidecar has answered since its last start, if it has one.
-    pub async fn has_sidecar_running(&self) -> bool {
+    pub(crate) async fn has_sidecar_running(&self) -> bool {
         let Some(sidecar) = &self.sidecar else { return true };
         sidecar.lock().await.stream.is_some()
     }

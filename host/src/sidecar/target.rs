@@ -5,6 +5,7 @@
 
 use super::server::Sidecar;
 use super::{Command, LINGER, target_socket};
+use crate::bounded::{self, Streams};
 use crate::local::processes::{Identity, Process};
 use crate::local::vdso::Tracee;
 use elenchus_core::cluster::ProcessCounts;
@@ -138,13 +139,7 @@ pub(super) fn run_like(process: Identity, Command { argv, env, limit, .. }: &Com
         Ok(setuid(user)?)
     };
     // SAFETY: the closure only makes system calls, with arguments that were allocated before the fork.
-    let mut child = unsafe { command.args(arguments).envs(env.iter().cloned()).pre_exec(enter) }.spawn()?;
-    let deadline = Instant::now() + *limit;
-    while child.try_wait()?.is_none() {
-        if Instant::now() > deadline {
-            child.kill()?;
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
+    let child = unsafe { command.args(arguments).envs(env.iter().cloned()).pre_exec(enter) }.spawn()?;
+    let unused = Streams { input: &mut io::empty(), outputs: [&mut io::sink(), &mut io::sink()] };
+    bounded::wait(child, unused, *limit, None).map(drop)
 }

@@ -14,6 +14,9 @@ const INTERVAL_MS: u8 = 10;
 /// Whether a signal has arrived. Each signal is read once, by any of the [`EndSignals`].
 static RECEIVED: AtomicBool = AtomicBool::new(false);
 
+/// Whether every child is to end, also one that starts later.
+static IS_ENDING: AtomicBool = AtomicBool::new(false);
+
 /// The processes to which signals are forwarded, by whichever thread reads one.
 fn children() -> MutexGuard<'static, Vec<u32>> {
     static CHILDREN: Mutex<Vec<u32>> = Mutex::new(Vec::new());
@@ -50,6 +53,13 @@ impl EndSignals {
         RECEIVED.load(Ordering::Relaxed)
     }
 
+    /// Asks the children to end as a first signal would, and any later child as soon as it has started.
+    pub fn end_children(&self) {
+        let children = children();
+        IS_ENDING.store(true, Ordering::Relaxed);
+        children.iter().copied().for_each(terminate);
+    }
+
     /// Takes a pending signal. The caller holds the lock, so no other thread takes it first and leaves this one waiting.
     fn next(&self) -> Option<Signal> {
         let mut pending = *SigSet::empty().as_ref();
@@ -64,7 +74,7 @@ impl EndSignals {
     /// Forwards signals to a child process that was not waited for, until `output` has data or its other end
     /// is closed.
     pub fn forward(&self, child: u32, output: &impl AsFd) -> io::Result<()> {
-        children().push(child);
+        adopt(child);
         let waited = self.wait_for(output);
         children().retain(|other| *other != child);
         waited
@@ -83,6 +93,18 @@ impl EndSignals {
             }
         }
     }
+}
+
+fn adopt(child: u32) {
+    let mut children = children();
+    children.push(child);
+    if IS_ENDING.load(Ordering::Relaxed) {
+        terminate(child);
+    }
+}
+
+fn terminate(child: u32) {
+    let _ = kill(Pid::from_raw(child as i32), Signal::SIGTERM);
 }
 
 impl Drop for EndSignals {

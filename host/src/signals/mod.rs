@@ -6,7 +6,7 @@
 //! | runs a trial on SSH hosts, in memory or against an external cluster | [`Listening`] |
 //! | waits for a trial in a child process | [`EndSignals`] |
 //! | is that child | [`depend_on`] |
-//! | is the controller of a local trial | [`crate::local::interrupts`] |
+//! | is the controller of a local trial | `crate::local::interrupts` |
 
 mod child;
 mod exit;

@@ -1,24 +1,33 @@
 use super::*;
 use crate::mix::shares;
 use crate::options::KindOptions;
-use crate::testing::schedule_options as options;
-use elenchus_core::fault::{Cut, CutMode, DiskFault, Fault, PacketFault, Shape, Target};
+use crate::testing::{DEFAULT, draw_options as options};
+use elenchus_core::fault::{Cut, CutMode, DiskFault, Fault, FaultAction, PacketFault, Shape, Target};
 use std::collections::BTreeMap;
 
-impl ScheduledFault {
+/// The kinds that the simulator or the local machine injects without further settings.
+fn plain_kinds() -> Vec<FaultKind> {
+    FaultKind::builtin().take_while(|kind| *kind != FaultKind::Connections).collect()
+}
+
+fn draw(options: &DrawOptions) -> Vec<TimedFault> {
+    options.draw(&NemesisOptions::default(), false)
+}
+
+impl TimedFault {
     fn end_ms(&self) -> u64 {
         self.at_ms + self.lasts_ms
     }
 }
 
-fn of_kind<'s>(plan: &'s [ScheduledFault], name: &'s str) -> impl Iterator<Item = &'s ScheduledFault> {
+fn of_kind<'s>(plan: &'s [TimedFault], name: &'s str) -> impl Iterator<Item = &'s TimedFault> {
     plan.iter().filter(move |scheduled| scheduled.fault.name() == name)
 }
 
 /// The shape or target of a fault on five nodes.
 fn aim(fault: &Fault) -> Aim {
-    match (fault, fault.nodes()) {
-        (Fault::Partition { shape, .. }, _) => Aim::Shape(*shape),
+    match (&fault.action, fault.nodes()) {
+        (FaultAction::Partition { shape, .. }, _) => Aim::Shape(*shape),
         (_, Some(Target::Nodes(nodes))) => Aim::Target(match nodes.len() {
             1 => Reach::One,
             2 => Reach::Minority,
@@ -31,18 +40,18 @@ fn aim(fault: &Fault) -> Aim {
 
 #[test]
 fn every_shape_and_target_has_its_share_of_a_thousand_plans() {
-    let alone = FaultName::ALL.map(|kind| vec![kind]);
-    let together = [FaultName::DEFAULT.to_vec(), FaultName::ALL.to_vec()];
-    for faults in alone.into_iter().chain(together) {
-        let mut counts: BTreeMap<&str, Vec<Aim>> = BTreeMap::new();
+    let alone = plain_kinds().into_iter().map(|kind| vec![kind]);
+    let together = [DEFAULT.to_vec(), plain_kinds()];
+    for faults in alone.chain(together) {
+        let mut counts: BTreeMap<FaultKind, Vec<Aim>> = BTreeMap::new();
         for seed in 0..1_000 {
-            for scheduled in draw(&ScheduleOptions { faults: faults.clone(), ..options(seed) }) {
-                counts.entry(scheduled.fault.name()).or_default().push(aim(&scheduled.fault));
+            for scheduled in draw(&DrawOptions { faults: faults.clone(), ..options(seed) }) {
+                counts.entry(FaultKind::of(&scheduled.fault)).or_default().push(aim(&scheduled.fault));
             }
         }
         for kind in &faults {
-            let aims = &counts[kind.as_str()];
-            for (aim, share) in shares(&KindOptions::all(*kind, 5).aims()) {
+            let aims = &counts[kind];
+            for (aim, share) in shares(&KindOptions::all(kind, 5).aims()) {
                 let counted = aims.iter().filter(|known| **known == aim).count() as f64 / aims.len() as f64;
                 let off = (counted - share).abs();
                 assert!(off < 0.035, "{kind} of {faults:?}: {aim}: {counted:.3}, not {share:.3}");
@@ -62,17 +71,17 @@ fn the_same_seed_gives_the_same_plan_byte_for_byte() {
 
 #[test]
 fn the_first_partition_is_no_bridge_if_partitions_are_named() {
-    let bridge = |one: &ScheduledFault| matches!(one.fault, Fault::Partition { shape: Shape::Bridge, .. });
-    let plans =
-        |named: bool| (0..500).map(move |seed| draw_with(&options(seed), &NemesisOptions::default(), named));
-    let is_first = |plan: Vec<ScheduledFault>| of_kind(&plan, "partition").next().is_some_and(bridge);
+    let bridge =
+        |one: &TimedFault| matches!(one.fault.action, FaultAction::Partition { shape: Shape::Bridge, .. });
+    let plans = |named: bool| (0..500).map(move |seed| options(seed).draw(&NemesisOptions::default(), named));
+    let is_first = |plan: Vec<TimedFault>| of_kind(&plan, "partition").next().is_some_and(bridge);
     assert!(!plans(true).any(is_first) && plans(false).any(is_first));
     assert!(plans(true).any(|plan| of_kind(&plan, "partition").any(bridge)), "later ones may be");
 }
 
 #[test]
 fn a_leader_is_deposed_in_every_trial_and_in_most_twice() {
-    let deposes = |scheduled: &&ScheduledFault| match scheduled.fault.name() {
+    let deposes = |scheduled: &&TimedFault| match scheduled.fault.name() {
         "partition" => scheduled.lasts_ms >= partition::DURATION_MS_MIN,
         // A node that was dead comes back as a follower, however soon.
         "kill" => true,
@@ -107,8 +116,7 @@ fn every_kind_is_injected_once_before_any_is_injected_twice() {
 fn every_kind_is_injected_in_short_trials_too() {
     for (seed, until) in (0..100).flat_map(|seed| [5, 8, 12, 60].map(|until| (seed, until))) {
         for interval in [Duration::from_millis(200), Duration::from_secs(2), Duration::from_secs(30)] {
-            let plan =
-                draw(&ScheduleOptions { until: Duration::from_secs(until), interval, ..options(seed) });
+            let plan = draw(&DrawOptions { until: Duration::from_secs(until), interval, ..options(seed) });
             let kinds: std::collections::BTreeSet<_> =
                 plan.iter().map(|scheduled| scheduled.fault.name()).collect();
             assert!(kinds.len() == 4 || until < 12, "seed {seed}, {until} s, {interval:?}: {kinds:?}");
@@ -122,7 +130,7 @@ fn two_faults_of_a_kind_never_overlap_and_none_outlasts_the_trial() {
     for seed in 0..500 {
         let plan = draw(&options(seed));
         assert!(plan.is_sorted_by_key(|scheduled| scheduled.at_ms));
-        for name in FaultName::DEFAULT.map(FaultName::as_str) {
+        for name in DEFAULT.iter().map(FaultKind::as_str) {
             let faults: Vec<_> = of_kind(&plan, name).collect();
             assert!(
                 faults.windows(2).all(|two| two[0].end_ms() + GAP_MS <= two[1].at_ms),
@@ -135,7 +143,7 @@ fn two_faults_of_a_kind_never_overlap_and_none_outlasts_the_trial() {
 
 #[test]
 fn faults_of_different_kinds_overlap() {
-    let overlaps = |plan: &[ScheduledFault]| plan.windows(2).any(|two| two[1].at_ms < two[0].end_ms());
+    let overlaps = |plan: &[TimedFault]| plan.windows(2).any(|two| two[1].at_ms < two[0].end_ms());
     assert!((0..100).all(|seed| overlaps(&draw(&options(seed)))));
 }
 
@@ -152,12 +160,20 @@ fn partitions_last_long_enough_for_an_election() {
 #[test]
 fn streams_are_only_delayed_or_slowed_down() {
     let packet_faults = |streams: bool| -> Vec<PacketFault> {
-        let faults = vec![FaultName::Packets];
-        let plans = (0..30).map(|seed| ScheduleOptions { streams, faults: faults.clone(), ..options(seed) });
-        let faults = plans.flat_map(|options| draw(&options));
+        let faults = vec![FaultKind::Packets];
+        let plans = (0..30).map(|seed| DrawOptions { faults: faults.clone(), ..options(seed) });
+        let faults = plans.flat_map(|options| {
+            let mut plan = draw(&options);
+            if streams {
+                for timed in &mut plan {
+                    timed.adapt_to_streams(options.seed, &NemesisOptions::default());
+                }
+            }
+            plan
+        });
         faults
-            .filter_map(|scheduled| match scheduled.fault {
-                Fault::Packets { trouble, .. } => Some(trouble),
+            .filter_map(|scheduled| match scheduled.fault.action {
+                FaultAction::Packets { trouble, .. } => Some(trouble),
                 _ => None,
             })
             .collect()
@@ -174,11 +190,11 @@ fn streams_are_only_delayed_or_slowed_down() {
 #[test]
 fn some_partitions_reset_connections_if_that_is_possible() {
     let are_resets = |resets: bool| -> Vec<bool> {
-        let plans = (0..100).map(|seed| draw(&ScheduleOptions { resets, ..options(seed) }));
+        let plans = (0..100).map(|seed| draw(&DrawOptions { resets, ..options(seed) }));
         let faults = plans.flatten().map(|scheduled| scheduled.fault);
         faults
-            .filter_map(|fault| match fault {
-                Fault::Partition { manner, .. } => Some(manner == CutMode::Reset),
+            .filter_map(|fault| match fault.action {
+                FaultAction::Partition { manner, .. } => Some(manner == CutMode::Reset),
                 _ => None,
             })
             .collect()
@@ -193,19 +209,19 @@ fn some_partitions_reset_connections_if_that_is_possible() {
 #[test]
 fn no_fault_is_for_the_leaders_if_they_are_unknown() {
     for seed in 0..100 {
-        let plan = draw(&ScheduleOptions { primaries: false, ..options(seed) });
+        let plan = draw(&DrawOptions { primaries: false, ..options(seed) });
         assert!(!plan.iter().any(|scheduled| scheduled.fault.is_at_leaders()));
     }
 }
 
 /// How many nodes a majority has to do without, as the plan counts.
 fn load(fault: &Fault) -> usize {
-    match fault {
-        Fault::Partition { cut: Cut::Primaries { companions }, .. } => companions.len() + 1,
-        Fault::Partition { shape, .. } => partition::load(*shape, 5),
-        Fault::Clock { .. } | Fault::Packets { .. } => 0,
-        Fault::Disk { ailment: DiskFault::SlowSync { .. }, .. } => 0,
-        fault => match fault.nodes() {
+    match &fault.action {
+        FaultAction::Partition { cut: Cut::Primaries { companions }, .. } => companions.len() + 1,
+        FaultAction::Partition { shape, .. } => partition::load(*shape, 5),
+        FaultAction::Clock { .. } | FaultAction::Packets { .. } => 0,
+        FaultAction::Disk { ailment: DiskFault::SlowSync { .. }, .. } => 0,
+        _ => match fault.nodes() {
             Some(Target::Nodes(nodes)) => nodes.len(),
             _ => 1,
         },
@@ -236,11 +252,11 @@ fn every_shape_and_reach_is_drawn_and_every_node_is_affected() {
     let (mut shapes, mut reaches, mut affected) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for seed in 0..300 {
         for scheduled in draw(&options(seed)) {
-            match &scheduled.fault {
-                Fault::Partition { shape, .. } => *shapes.entry(format!("{shape:?}")).or_insert(0) += 1,
-                Fault::Kill { nodes: Target::Nodes(nodes) }
-                | Fault::Pause { nodes: Target::Nodes(nodes) }
-                | Fault::Clock { nodes: Target::Nodes(nodes), .. } => {
+            match &scheduled.fault.action {
+                FaultAction::Partition { shape, .. } => *shapes.entry(format!("{shape:?}")).or_insert(0) += 1,
+                FaultAction::Kill { nodes: Target::Nodes(nodes) }
+                | FaultAction::Pause { nodes: Target::Nodes(nodes) }
+                | FaultAction::Clock { nodes: Target::Nodes(nodes), .. } => {
                     *reaches.entry(nodes.len()).or_insert(0) += 1;
                     nodes.iter().for_each(|node| *affected.entry(node.clone()).or_insert(0) += 1);
                 }
@@ -257,10 +273,10 @@ fn every_shape_and_reach_is_drawn_and_every_node_is_affected() {
 #[test]
 fn only_allowed_shapes_and_targets_are_drawn() {
     let allowed = NemesisOptions::default()
-        .with(FaultName::Partition, KindOptions::Shapes(vec![Shape::Halves, Shape::OneWay]))
-        .with(FaultName::Kill, KindOptions::Targets(vec![Reach::Minority]));
+        .with(FaultKind::Partition, KindOptions::Shapes(vec![Shape::Halves, Shape::OneWay]))
+        .with(FaultKind::Kill, KindOptions::Targets(vec![Reach::Minority]));
     let mut aims: BTreeMap<String, usize> = BTreeMap::new();
-    for scheduled in (0..100).flat_map(|seed| draw_with(&options(seed), &allowed, false)) {
+    for scheduled in (0..100).flat_map(|seed| options(seed).draw(&allowed, false)) {
         let name = scheduled.fault.name();
         if ["partition", "kill"].contains(&name) {
             *aims.entry(format!("{name} {}", aim(&scheduled.fault))).or_default() += 1;
@@ -272,13 +288,13 @@ fn only_allowed_shapes_and_targets_are_drawn() {
 #[test]
 fn one_node_runs_at_any_time_if_no_kind_may_affect_all() {
     let minorities = || KindOptions::Targets(vec![Reach::Minority, Reach::Majority, Reach::Primaries]);
-    let kinds = [FaultName::Kill, FaultName::Power, FaultName::Disk, FaultName::Membership];
+    let kinds = [FaultKind::Kill, FaultKind::Power, FaultKind::Disk, FaultKind::Membership];
     let restricted =
-        kinds[..3].iter().fold(NemesisOptions::default(), |all, kind| all.with(*kind, minorities()));
+        kinds[..3].iter().fold(NemesisOptions::default(), |all, kind| all.with(kind.clone(), minorities()));
     let all_down = |allowed: &NemesisOptions| {
         let faults = kinds.to_vec();
-        let plans = (0..200).map(|seed| ScheduleOptions { faults: faults.clone(), ..options(seed) });
-        let is_down = |plan: Vec<ScheduledFault>| {
+        let plans = (0..200).map(|seed| DrawOptions { faults: faults.clone(), ..options(seed) });
+        let is_down = |plan: Vec<TimedFault>| {
             let down = |ms: u64| {
                 let in_force =
                     plan.iter().filter(|scheduled| scheduled.at_ms <= ms && ms < scheduled.end_ms());
@@ -286,7 +302,7 @@ fn one_node_runs_at_any_time_if_no_kind_may_affect_all() {
             };
             plan.iter().any(|scheduled| down(scheduled.at_ms) >= 5)
         };
-        plans.filter(|options| is_down(draw_with(options, allowed, false))).count()
+        plans.filter(|options| is_down(options.draw(allowed, false))).count()
     };
     assert_eq!(all_down(&restricted), 0);
     assert!(all_down(&NemesisOptions::default()) > 100);
@@ -303,19 +319,18 @@ fn the_faults_of_old_plans_never_change() {
     let mut all = String::new();
     for seed in 0..50 {
         // Old plans have the first ten kinds.
-        for faults in [vec![FaultName::Partition], FaultName::DEFAULT.to_vec(), FaultName::ALL[..10].to_vec()]
-        {
+        for faults in [vec![FaultKind::Partition], DEFAULT.to_vec(), plain_kinds()[..10].to_vec()] {
             for nodes in [3, 5] {
                 let nodes = NodeId::numbered(nodes);
                 let (membership_during_partitions, primaries) = (seed % 2 == 0, seed % 5 > 0);
-                let options = ScheduleOptions {
+                let options = DrawOptions {
                     faults: faults.clone(),
                     nodes,
                     membership_during_partitions,
                     primaries,
                     ..options(seed)
                 };
-                all += &serde_json::to_string(&draw_legacy(&options)).expect("a plan is JSON");
+                all += &serde_json::to_string(&options.draw_legacy()).expect("a plan is JSON");
             }
         }
     }
@@ -326,7 +341,7 @@ fn the_faults_of_old_plans_never_change() {
 fn small_clusters_get_all_faults_that_are_possible() {
     for (nodes, seed) in [1, 2, 3, 4, 7].into_iter().flat_map(|nodes| (0..50).map(move |seed| (nodes, seed)))
     {
-        let plan = draw(&ScheduleOptions { nodes: NodeId::numbered(nodes), ..options(seed) });
+        let plan = draw(&DrawOptions { nodes: NodeId::numbered(nodes), ..options(seed) });
         assert_eq!(of_kind(&plan, "partition").count() > 0, nodes > 1, "{nodes} nodes, seed {seed}");
         assert!(["kill", "pause", "clock"].iter().all(|name| of_kind(&plan, name).count() > 0));
     }
@@ -336,8 +351,8 @@ fn small_clusters_get_all_faults_that_are_possible() {
 fn all_kinds_together_are_injected_and_leave_a_majority_most_of_the_time() {
     for seed in 0..100 {
         let until = Duration::from_secs(60);
-        let plan = draw(&ScheduleOptions { faults: FaultName::ALL.to_vec(), until, ..options(seed) });
-        for name in FaultName::ALL.map(FaultName::as_str) {
+        let plan = draw(&DrawOptions { faults: plain_kinds(), until, ..options(seed) });
+        for name in plain_kinds().iter().map(FaultKind::as_str) {
             assert!(of_kind(&plan, name).next().is_some(), "seed {seed}: no {name}");
         }
         let in_force = |ms: u64| plan.iter().filter(move |s| s.at_ms <= ms && ms < s.end_ms());
@@ -350,18 +365,17 @@ fn all_kinds_together_are_injected_and_leave_a_majority_most_of_the_time() {
 #[test]
 fn members_change_during_a_partition_only_if_that_is_requested() {
     let during = |during_partitions: bool| {
-        let faults = vec![FaultName::Partition, FaultName::Membership];
+        let faults = vec![FaultKind::Partition, FaultKind::Membership];
         let plans = (0..50).map(|seed| {
-            draw(&ScheduleOptions {
+            draw(&DrawOptions {
                 membership_during_partitions: during_partitions,
                 faults: faults.clone(),
                 ..options(seed)
             })
         });
-        let is_during = |plan: &Vec<ScheduledFault>| {
+        let is_during = |plan: &Vec<TimedFault>| {
             of_kind(plan, "membership").any(|scheduled| {
-                let at =
-                    |cut: &ScheduledFault| cut.at_ms <= scheduled.at_ms && scheduled.at_ms < cut.end_ms();
+                let at = |cut: &TimedFault| cut.at_ms <= scheduled.at_ms && scheduled.at_ms < cut.end_ms();
                 of_kind(plan, "partition").any(|cut| at(cut) && load(&cut.fault) == 2)
             })
         };
@@ -375,13 +389,13 @@ fn members_change_during_a_partition_only_if_that_is_requested() {
 fn membership_changes_follow_partitions_at_once_if_that_is_requested() {
     let follow = |during_partitions: bool| {
         let plans = (0..50).map(|seed| {
-            draw(&ScheduleOptions {
+            draw(&DrawOptions {
                 membership_during_partitions: during_partitions,
-                faults: crate::parse("all").expect("known").into_iter().chain([FaultName::Damage]).collect(),
+                faults: plain_kinds()[..10].to_vec(),
                 ..options(seed)
             })
         });
-        let soon = |plan: &Vec<ScheduledFault>| {
+        let soon = |plan: &Vec<TimedFault>| {
             plan.windows(2).any(|two| {
                 let kinds = (two[0].fault.name(), two[1].fault.name());
                 kinds == ("partition", "membership") && two[1].at_ms - two[0].at_ms <= REACTION_MS
@@ -395,8 +409,8 @@ fn membership_changes_follow_partitions_at_once_if_that_is_requested() {
 
 #[test]
 fn files_are_damaged_and_members_removed_one_node_at_a_time() {
-    for kind in [FaultName::Damage, FaultName::Membership] {
-        for scheduled in draw(&ScheduleOptions { faults: vec![kind], ..options(3) }) {
+    for kind in [FaultKind::Damage, FaultKind::Membership] {
+        for scheduled in draw(&DrawOptions { faults: vec![kind], ..options(3) }) {
             assert!(matches!(scheduled.fault.nodes(), Some(Target::Nodes(nodes)) if nodes.len() == 1));
         }
     }
@@ -404,30 +418,26 @@ fn files_are_damaged_and_members_removed_one_node_at_a_time() {
 
 #[test]
 fn the_plan_is_empty_without_faults_or_without_time() {
-    assert_eq!(draw(&ScheduleOptions { faults: vec![], ..options(1) }), []);
-    assert_eq!(draw(&ScheduleOptions { until: Duration::ZERO, ..options(1) }), []);
-    let at_once = draw(&ScheduleOptions { interval: Duration::ZERO, ..options(1) });
+    assert_eq!(draw(&DrawOptions { faults: vec![], ..options(1) }), []);
+    assert_eq!(draw(&DrawOptions { until: Duration::ZERO, ..options(1) }), []);
+    let at_once = draw(&DrawOptions { interval: Duration::ZERO, ..options(1) });
     assert!(at_once.len() < 100, "without an interval the duration of the faults limits their number");
     assert_eq!(
-        draw(&ScheduleOptions {
-            nodes: NodeId::numbered(1),
-            faults: vec![FaultName::Partition],
-            ..options(1)
-        }),
+        draw(&DrawOptions { nodes: NodeId::numbered(1), faults: vec![FaultKind::Partition], ..options(1) }),
         []
     );
 }
 
 #[test]
 fn a_plan_without_end_has_a_maximal_length() {
-    let plan = draw(&ScheduleOptions { until: Duration::MAX, ..options(1) });
+    let plan = draw(&DrawOptions { until: Duration::MAX, ..options(1) });
     assert_eq!(plan.len(), FAULTS_MAX);
 }
 
 #[test]
 fn one_kind_alone_is_injected_repeatedly() {
-    for fault in FaultName::ALL {
-        let plan = draw(&ScheduleOptions { faults: vec![fault], ..options(4) });
+    for fault in plain_kinds() {
+        let plan = draw(&DrawOptions { faults: vec![fault.clone()], ..options(4) });
         assert!(plan.len() >= 3, "{fault}: {}", plan.len());
     }
 }
@@ -436,10 +446,10 @@ fn one_kind_alone_is_injected_repeatedly() {
 fn confined_damage_stays_on_one_minority() {
     for (confines_damage, expected) in [(true, 2), (false, 5)] {
         let options = DrawOptions {
-            faults: vec![FaultName::Damage.into()],
+            faults: vec![FaultKind::Damage],
             until: Duration::from_secs(600),
             confines_damage,
-            ..DrawOptions::from(&crate::testing::schedule_options(1))
+            ..options(1)
         };
         let faults = options.draw(&NemesisOptions::default(), true);
         let nodes = faults.iter().map(|timed| format!("{:?}", timed.fault.nodes()));
@@ -449,8 +459,8 @@ fn confined_damage_stays_on_one_minority() {
 
 #[test]
 fn with_a_known_failover_only_faults_at_the_leader_must_be_long() {
-    let mut options = DrawOptions::from(&options(1));
-    options.faults = vec![FaultName::Partition.into()];
+    let mut options = options(1);
+    options.faults = vec![FaultKind::Partition];
     options.interval = Duration::from_millis(200);
     options.until = Duration::from_secs(600);
     options.failover = Some(Duration::from_secs(8));
@@ -464,8 +474,8 @@ fn with_a_known_failover_only_faults_at_the_leader_must_be_long() {
 
 #[test]
 fn with_a_known_failover_long_faults_do_not_hold_up_other_kinds() {
-    let mut options = DrawOptions::from(&options(1));
-    options.faults = vec![FaultName::Partition.into(), FaultName::Clock.into()];
+    let mut options = options(1);
+    options.faults = vec![FaultKind::Partition, FaultKind::Clock];
     options.interval = Duration::from_millis(200);
     options.until = Duration::from_secs(600);
     options.failover = Some(Duration::from_secs(8));
@@ -476,8 +486,8 @@ fn with_a_known_failover_long_faults_do_not_hold_up_other_kinds() {
 
 #[test]
 fn some_faults_at_the_leader_outlast_a_quick_failover_by_far() {
-    let mut options = DrawOptions::from(&options(1));
-    options.faults = vec![FaultName::Pause.into()];
+    let mut options = options(1);
+    options.faults = vec![FaultKind::Pause];
     options.interval = Duration::from_millis(200);
     options.until = Duration::from_secs(300);
     options.failover = Some(Duration::from_millis(300));

@@ -16,8 +16,7 @@ pub(crate) use player::{Cue, Player};
 pub use targets::{OTHERS, PLACEHOLDERS, Targets};
 
 use crate::kind::{Definition, Selection};
-use elenchus_core::fault_spec::FaultSpec;
-use elenchus_core::note::NoteKind;
+use elenchus_core::fault::Fault;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -33,12 +32,6 @@ pub(crate) const KIND: Definition = Definition {
     is_on_machines: false,
     ..Definition::USUAL
 };
-
-/// The kind of the notes that mark the beginning and the end of a scenario in the history.
-pub const NOTE: &str = NoteKind::Scenario.name();
-/// The kind of the note by which a world reports a line that matches an [`Awaited::Log`]. Its fields are
-/// `node`, `pattern` and `line`.
-pub const LOG_NOTE: &str = NoteKind::Log.name();
 
 /// The scenarios of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +102,7 @@ pub enum Step {
 #[non_exhaustive]
 pub struct FaultTemplate {
     /// The fault.
-    pub fault: FaultSpec,
+    pub fault: Fault,
     /// Replaces the delay of a packet fault. Each packet gets its own delay from this range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Interval>,
@@ -151,13 +144,11 @@ impl ScenarioPlan {
     }
 
     /// About how long one run of each scenario takes in all, if a write is acknowledged every `per_write`.
-    #[doc(hidden)]
     pub fn length(&self, per_write: Duration) -> Duration {
         self.lengths(per_write).sum()
     }
 
     /// The same for the longest scenario.
-    #[doc(hidden)]
     pub fn longest(&self, per_write: Duration) -> Duration {
         self.lengths(per_write).max().unwrap_or_default()
     }
@@ -179,7 +170,7 @@ impl ScenarioPlan {
 
 impl FaultTemplate {
     /// A fault, with the range of its delay if it delays packets.
-    pub fn new(fault: FaultSpec, delay: Option<Interval>) -> FaultTemplate {
+    pub fn new(fault: Fault, delay: Option<Interval>) -> FaultTemplate {
         FaultTemplate { fault, delay, ramp: None }
     }
 }
@@ -191,7 +182,7 @@ impl Scenario {
     }
 
     /// Every fault that it may inject.
-    pub fn faults(&self) -> impl Iterator<Item = &FaultSpec> {
+    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
         self.steps.iter().flat_map(Step::faults)
     }
 
@@ -234,7 +225,7 @@ impl Scenario {
                 return Err((at, "`new-leader` is only known after a step `wait = \"new-leader\"`".into()));
             }
             match step {
-                Step::Inject { lasts: None, .. } => active.push(step.faults().map(FaultSpec::name).collect()),
+                Step::Inject { lasts: None, .. } => active.push(step.faults().map(Fault::name).collect()),
                 Step::Heal { kind: None, .. } => active.clear(),
                 Step::Heal { kind: Some(kind), .. } => {
                     let oldest = active.iter().position(|kinds| kinds.iter().all(|other| other == kind));
@@ -249,13 +240,12 @@ impl Scenario {
 
 impl Step {
     /// The faults that it may inject.
-    pub fn faults(&self) -> impl Iterator<Item = &FaultSpec> {
+    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
         let templates = if let Step::Inject { one_of, .. } = self { &one_of[..] } else { &[] };
         templates.iter().map(|template| &template.fault)
     }
 
     /// How long its delay grows, if it does.
-    #[doc(hidden)]
     pub fn ramp(&self) -> Option<Interval> {
         if let Step::Inject { one_of, .. } = self { one_of.first()?.ramp } else { None }
     }

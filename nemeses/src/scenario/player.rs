@@ -2,8 +2,7 @@
 
 use super::execution::Execution;
 use super::{Awaited, Scenario, ScenarioPlan, Step, Targets};
-use elenchus_core::fault::FaultId;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultId};
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
@@ -20,7 +19,7 @@ const MISSES_MAX: u32 = 3;
 /// What the schedule must do for the scenarios.
 #[derive(Debug)]
 pub(crate) enum Cue {
-    Inject(FaultSpec),
+    Inject(Fault),
     Heal(FaultId),
     Note(Note),
     /// Nothing until this time, or (`None`) until the next event.

@@ -1,7 +1,6 @@
 //! The targets that the steps of a scenario share, and the nodes that they stand for.
 
-use elenchus_core::fault::{Cut, Link, Shape, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Cut, Fault, Link, Shape, Target};
 use elenchus_core::process::NodeId;
 use std::collections::BTreeSet;
 
@@ -49,7 +48,7 @@ impl Targets {
     }
 
     /// The same fault, with nodes in place of the placeholders.
-    pub fn bind(&self, template: &FaultSpec) -> FaultSpec {
+    pub fn bind(&self, template: &Fault) -> Fault {
         let taken: Vec<NodeId> = named(template).map(|name| self.node(name)).collect();
         let nodes = |name: &NodeId| match name.as_str() {
             OTHERS => self.nodes.iter().filter(|node| !taken.contains(node)).cloned().collect(),
@@ -78,7 +77,7 @@ impl Targets {
 }
 
 /// The nodes and placeholders that a fault names.
-pub(super) fn named(fault: &FaultSpec) -> impl Iterator<Item = &NodeId> {
+pub(super) fn named(fault: &Fault) -> impl Iterator<Item = &NodeId> {
     let (nodes, links): (&[NodeId], &[Link]) = match (fault.nodes(), fault.partition()) {
         (Some(Target::Nodes(nodes)), _) => (nodes, &[]),
         (_, Some((_, Cut::Links(links)))) => (&[], links),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::FaultSchedule;
 use crate::schedule::FaultStep;
-use elenchus_core::fault::{Cut, Fault, FaultId, PacketFault, Proof, Shape, Target};
+use elenchus_core::fault::{Cut, FaultAction, FaultId, PacketFault, Proof, Shape, Target};
 use elenchus_core::generator::{Context, Event, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{Process, Slot};
@@ -153,12 +153,14 @@ fn a_step_that_misses_ends_the_scenario_and_heals_its_faults() {
 #[test]
 fn placeholders_become_nodes() {
     let targets = Targets::example(&NodeId::numbered(4));
-    let bind = |fault| targets.bind(&serde_json::from_value(fault).unwrap()).to_fault().unwrap();
+    let bind = |fault| targets.bind(&serde_json::from_value(fault).unwrap());
     let killed = bind(json!({ "kill": { "nodes": { "nodes": ["other-follower", "leader", "n1"] } } }));
     assert_eq!(killed.nodes(), Some(&Target::Nodes(["n1", "n3"].map(NodeId::new).to_vec())));
     let links = json!([{ "from": "follower", "to": OTHERS }, { "from": OTHERS, "to": "follower" }]);
     let isolated = bind(json!({ "partition": { "shape": "halves", "cut": { "links": links } } }));
-    let Fault::Partition { shape: Shape::One, cut: Cut::Links(links), .. } = isolated else { panic!() };
+    let FaultAction::Partition { shape: Shape::One, cut: Cut::Links(links), .. } = isolated.action else {
+        panic!()
+    };
     let has_n2_once =
         |link: &elenchus_core::fault::Link| (link.from.as_str() == "n2") != (link.to.as_str() == "n2");
     assert!(links.len() == 6 && links.iter().all(has_n2_once), "{links:?}");

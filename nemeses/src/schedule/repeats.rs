@@ -87,8 +87,7 @@ impl FaultSchedule {
 mod tests {
     use super::*;
     use crate::schedule::FaultStep;
-    use elenchus_core::fault::{Fault, Proof, Target};
-    use elenchus_core::fault_spec::FaultSpec;
+    use elenchus_core::fault::{Fault, FaultAction, Proof, Target};
     use elenchus_core::generator::{Context, Event, What};
     use elenchus_core::process::{Process, Slot};
     use elenchus_core::time::Time;
@@ -101,9 +100,11 @@ mod tests {
 
     /// As `injections`, but the faults that begin within `misses` have no effect.
     fn injections_with_misses(pauses: &[u64], recovered: u64, misses: Range<u64>) -> Vec<u64> {
-        let timed = |tick: u64, fault: Fault| TimedFault::new(tick * 100, 1_000, FaultSpec::from(fault));
-        let mut plan = vec![timed(10, Fault::Kill { nodes: Target::Primaries })];
-        plan.extend(pauses.iter().map(|tick| timed(*tick, Fault::Pause { nodes: Target::Primaries })));
+        let timed = |tick: u64, fault: Fault| TimedFault::new(tick * 100, 1_000, fault);
+        let mut plan = vec![timed(10, FaultAction::Kill { nodes: Target::Primaries }.into())];
+        plan.extend(
+            pauses.iter().map(|tick| timed(*tick, FaultAction::Pause { nodes: Target::Primaries }.into())),
+        );
         let until = Duration::from_secs(30);
         let mut schedule = FaultSchedule::of(plan, until).paced(until);
         let proof = |hit: bool| Ok(Proof { nodes: vec![], links: vec![], hit, text: String::new() });

@@ -4,7 +4,8 @@
 use super::{Message, MultiPaxos, Slot};
 use crate::consensus::Node;
 
-/// No value has this slot. Asking for it is a ping, which waits for no disk. The released `Message` cannot grow.
+/// No value has this slot. Asking for it is a ping, which waits for no disk.
+// A variant would be shorter, and so change what each seed simulates under a limited bandwidth.
 pub(super) const PING: Slot = 0;
 /// After so many heartbeats without hearing a quorum, a leader sends pings; after twice as many, it steps down.
 const QUIET_MAX: u32 = 25;

@@ -73,7 +73,7 @@ impl Range {
         range_at(self.span.start)
     }
 
-    pub fn can_split(&self) -> bool {
+    pub(crate) fn can_split(&self) -> bool {
         self.splits < SPLITS_MAX
     }
 
@@ -110,7 +110,7 @@ impl Range {
     }
 
     /// The reply to a request that this range does not execute, or not again.
-    pub fn known_reply(&self, request: &Request) -> Option<Reply> {
+    pub(crate) fn known_reply(&self, request: &Request) -> Option<Reply> {
         if !self.span.contains(&request.position) {
             return Some(Reply::Split(self.span.end));
         }

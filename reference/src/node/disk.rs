@@ -166,14 +166,14 @@ impl Disk {
     }
 
     /// Queues commands. A thread that has failed ignores them.
-    pub fn submit(&self, commands: Vec<Command>) {
+    pub(crate) fn submit(&self, commands: Vec<Command>) {
         if let Some(sender) = self.commands.as_ref().filter(|_| !commands.is_empty()) {
             let _ = sender.send(commands);
         }
     }
 
     /// Blocks until all commands so far are executed.
-    pub fn wait_for_all(&mut self) -> Result<(), DiskError> {
+    pub(crate) fn wait_for_all(&mut self) -> Result<(), DiskError> {
         let (done, wait) = sync_channel(1);
         self.submit(vec![Command::Barrier(done)]);
         wait.recv().map_err(|_| self.failure())

@@ -8,25 +8,25 @@
 //! | module | contents |
 //! |---|---|
 //! | [`protocols`] | the protocols that a node can run, with their settings |
-//! | [`driver`] | the task that owns the replica |
-//! | [`disk`] | the data folder, and the thread that writes and syncs |
-//! | [`outbox`] | frames that wait for a socket |
-//! | [`outbound`] | connections to peers, which are opened again when they break |
-//! | [`inbound`] | connections from peers and clients |
-//! | [`log`] | messages on standard error |
+//! | `driver` | the task that owns the replica |
+//! | `disk` | the data folder, and the thread that writes and syncs |
+//! | `outbox` | frames that wait for a socket |
+//! | `outbound` | connections to peers, which are opened again when they break |
+//! | `inbound` | connections from peers and clients |
+//! | `log` | messages on standard error |
 //!
 //! Deliberately absent: becoming a daemon, watching a parent process, choosing ports. The process that starts
 //! a node does that. A node that cannot write or sync ends: after a failed fsync the state of the disk is
 //! unknown, and a second fsync may report success although data is lost (Rebello et al., "Can Applications
 //! Recover from fsync Failures?", ATC 2020).
 
-pub mod disk;
-pub mod driver;
-pub mod inbound;
+pub(crate) mod disk;
+pub(crate) mod driver;
+pub(crate) mod inbound;
 pub mod lie_file;
-pub mod log;
-pub mod outbound;
-pub mod outbox;
+pub(crate) mod log;
+pub(crate) mod outbound;
+pub(crate) mod outbox;
 pub mod protocols;
 
 use crate::protocol::{Peer, Replica};
@@ -113,7 +113,7 @@ pub fn run(options: &NodeOptions) -> Result<(), NodeError> {
 }
 
 /// Runs a node until it fails, or until `stop` is sent or dropped.
-pub fn run_until(options: &NodeOptions, stop: oneshot::Receiver<()>) -> Result<(), NodeError> {
+pub(crate) fn run_until(options: &NodeOptions, stop: oneshot::Receiver<()>) -> Result<(), NodeError> {
     let make = |peers| options.protocol.replica(options.me, peers, options.seed);
     run_replica(options, make, stop)
 }
@@ -123,7 +123,7 @@ pub fn run_until(options: &NodeOptions, stop: oneshot::Receiver<()>) -> Result<(
 /// batches; to peers and clients it looks as if it had been killed.
 ///
 /// Messages go to standard error, the final error included.
-pub fn run_replica(
+pub(crate) fn run_replica(
     options: &NodeOptions,
     replica: impl FnOnce(u16) -> Result<Box<dyn Replica>, NodeError>,
     stop: oneshot::Receiver<()>,

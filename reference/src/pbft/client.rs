@@ -26,7 +26,12 @@ impl Client {
         }
     }
 
-    pub fn replied(&mut self, reply: Signed<(CommandId, Answer)>, liars: usize, node: &mut Node<Pbft>) {
+    pub(crate) fn replied(
+        &mut self,
+        reply: Signed<(CommandId, Answer)>,
+        liars: usize,
+        node: &mut Node<Pbft>,
+    ) {
         let Some((command, answers)) =
             self.waiting.get_mut(&reply.content.0).filter(|_| reply.is_authentic())
         else {

@@ -37,7 +37,7 @@ impl<T: Serialize> Signed<T> {
         Signed { signature: signature(hash(&content), by), content, by }
     }
 
-    pub fn is_authentic(&self) -> bool {
+    pub(crate) fn is_authentic(&self) -> bool {
         self.signature == signature(hash(&self.content), self.by)
     }
 }
@@ -83,7 +83,7 @@ impl Certificate {
     }
 
     /// The replicas whose signatures are authentic.
-    pub fn signers(&self) -> impl Iterator<Item = Peer> {
+    pub(crate) fn signers(&self) -> impl Iterator<Item = Peer> {
         let hash = hash(&self.statement);
         self.signatures.iter().filter(move |(by, signed)| *signed == signature(hash, *by)).map(|(by, _)| *by)
     }

@@ -27,13 +27,13 @@ impl Raft {
     }
 
     /// No leader was heard for the minimum election timeout: the server may vote again (section 4.2.3).
-    pub fn lease_timeout(&mut self) {
+    pub(crate) fn lease_timeout(&mut self) {
         self.leader_heard = false;
     }
 
     /// An election timeout has passed since the leader last checked whether a majority answers. If not, it
     /// steps down, so that its clients learn of it (section 6.2).
-    pub fn quorum_timeout(&mut self, fx: &mut Effects) {
+    pub(crate) fn quorum_timeout(&mut self, fx: &mut Effects) {
         self.expire_transfer();
         let Role::Leader(leader) = &mut self.role else { return };
         let mut active = BTreeSet::from([self.config.me]);

@@ -33,7 +33,7 @@ impl Log {
         }
     }
 
-    /// The index of [`Log::last`].
+    /// The index of `Log::last`.
     pub fn last_index(&self) -> Index {
         Index(self.base.index.0 + self.entries.len() as u64)
     }
@@ -88,13 +88,13 @@ impl Log {
     }
 
     /// The first index after the base whose entry has the same term as `index`.
-    pub fn first_of_term_at(&self, index: Index) -> Index {
+    pub(crate) fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index).unwrap_or_default();
         Index(self.base.index.0 + 1 + self.entries.partition_point(|entry| entry.term < term) as u64)
     }
 
     /// The last index whose entry has this term, if there is one in memory.
-    pub fn last_of_term(&self, term: Term) -> Option<Index> {
+    pub(crate) fn last_of_term(&self, term: Term) -> Option<Index> {
         let after = self.entries.partition_point(|entry| entry.term <= term) as u64;
         let index = Index(self.base.index.0 + after);
         (self.term_at(index) == Some(term)).then_some(index)

@@ -52,7 +52,7 @@ impl Membership {
     }
 
     /// Whether `peer` has a vote.
-    pub fn is_voter(&self, peer: Peer) -> bool {
+    pub(crate) fn is_voter(&self, peer: Peer) -> bool {
         self.voters.contains(&peer) || self.outgoing.contains(&peer)
     }
 
@@ -62,7 +62,7 @@ impl Membership {
     }
 
     /// All voters, in order.
-    pub fn all_voters(&self) -> BTreeSet<Peer> {
+    pub(crate) fn all_voters(&self) -> BTreeSet<Peer> {
         self.voters.union(&self.outgoing).copied().collect()
     }
 
@@ -73,7 +73,7 @@ impl Membership {
 
     /// The largest value that a majority has reached. For a joint configuration both majorities must have
     /// reached it.
-    pub fn quorum_value<T: Ord + Copy>(&self, reached: impl Fn(Peer) -> T) -> T {
+    pub(crate) fn quorum_value<T: Ord + Copy>(&self, reached: impl Fn(Peer) -> T) -> T {
         self.value_at(|voters| voters / 2 + 1, reached)
     }
 
@@ -113,7 +113,7 @@ impl Membership {
 
     /// The joint configuration between this one and `next`.
     #[must_use]
-    pub fn joint_with(&self, next: &Membership) -> Membership {
+    pub(crate) fn joint_with(&self, next: &Membership) -> Membership {
         Membership { outgoing: self.voters.clone(), ..next.clone() }
     }
 

@@ -115,7 +115,7 @@ impl Message {
     /// implies a vote for the sender itself. A leader may send entries before its own disk has them (section
     /// 10.2.1). The answer to a heartbeat only says that its sender had not voted for a later leader *at that
     /// time*; with such a vote, durable or not, it would be in a later term.
-    pub fn waits_for_disk(&self) -> bool {
+    pub(crate) fn waits_for_disk(&self) -> bool {
         matches!(
             self.body,
             Body::RequestVote { .. } | Body::RequestVoteResponse { granted: true } | Body::Appended { .. }

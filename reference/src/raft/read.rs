@@ -45,7 +45,7 @@ impl Raft {
     }
 
     /// Like [`Raft::read`], but while a lease is valid: no round is needed.
-    pub fn read_by_lease(&mut self, read: ReadId, fx: &mut Effects) -> bool {
+    pub(crate) fn read_by_lease(&mut self, read: ReadId, fx: &mut Effects) -> bool {
         match &self.role {
             Role::Leader(leader) if leader.trusts_lease && self.commit >= leader.first => {
                 fx.reads.push((read, self.commit));

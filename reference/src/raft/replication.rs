@@ -78,7 +78,7 @@ impl Raft {
     }
 
     /// A heartbeat is due. Messages that stayed unanswered for too long are sent again.
-    pub fn heartbeat_timeout(&mut self, fx: &mut Effects) {
+    pub(crate) fn heartbeat_timeout(&mut self, fx: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         let mut silent = Vec::new();
         for (peer, follower) in &mut leader.followers {

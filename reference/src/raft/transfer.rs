@@ -43,7 +43,7 @@ impl Raft {
     }
 
     /// The successor of a transfer in progress, and whether it was asked to start an election.
-    pub fn transferring(&self) -> Option<(Peer, bool)> {
+    pub(crate) fn transferring(&self) -> Option<(Peer, bool)> {
         let Role::Leader(leader) = &self.role else { return None };
         leader.transfer.as_ref().map(|transfer| (transfer.to, transfer.notified))
     }

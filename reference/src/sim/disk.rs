@@ -100,7 +100,7 @@ impl Disk {
 
     /// The process has ended, and its syncs with it. The kernel keeps the written data and may have made any
     /// of it durable.
-    pub fn process_ended(&mut self) {
+    pub(crate) fn process_ended(&mut self) {
         self.syncs.clear();
     }
 
@@ -118,7 +118,7 @@ impl Disk {
     }
 
     /// Flips a random bit of a file. Returns a description, or `None` if all files are empty.
-    pub fn flip_bit(&mut self, rng: &mut Rng) -> Option<String> {
+    pub(crate) fn flip_bit(&mut self, rng: &mut Rng) -> Option<String> {
         let (name, file) = self.pick(rng)?;
         let (at, bit) = (rng.below(file.current.len() as u64) as usize, rng.below(8));
         let mut changed = std::mem::take(&mut file.current);
@@ -128,7 +128,7 @@ impl Disk {
     }
 
     /// Truncates a file to a random length. Returns a description, or `None` if all files are empty.
-    pub fn truncate_file(&mut self, rng: &mut Rng) -> Option<String> {
+    pub(crate) fn truncate_file(&mut self, rng: &mut Rng) -> Option<String> {
         let (name, file) = self.pick(rng)?;
         let was = file.current.len();
         let length = rng.below(was as u64) as usize;

@@ -231,14 +231,7 @@ impl Simulator {
         self.notifications.pop_front()
     }
 
-    /// Takes the trace lines of all nodes since the last call, in the order in which they were written.
-    pub fn take_trace(&mut self) -> impl Iterator<Item = (Peer, Line)> + '_ {
-        let mut lines = Vec::new();
-        self.read_trace(|node, line| lines.push((node, line.clone())));
-        lines.into_iter()
-    }
-
-    /// As [`Simulator::take_trace`], without copying the lines.
+    /// Reads the trace lines of all nodes since the last call, in the order in which they were written.
     pub fn read_trace(&mut self, mut read: impl FnMut(Peer, &Line)) {
         for (node, place) in &self.trace_lines {
             if let Output::Trace(line) = &self.outputs[*place] {

@@ -61,33 +61,33 @@ impl RandomStreams {
     }
 
     /// What a node's disk loses at the `nth` power failure, or how its files are damaged.
-    pub fn disk_damage(&self, node: u16, nth: u64) -> Rng {
+    pub(crate) fn disk_damage(&self, node: u16, nth: u64) -> Rng {
         self.disk.stream("loss").nth(u64::from(node)).nth(nth).rng()
     }
 
     /// The point of its work at which a node is killed, for the `nth` time.
-    pub fn kill_point(&self, node: u16, nth: u64) -> Rng {
+    pub(crate) fn kill_point(&self, node: u16, nth: u64) -> Rng {
         self.crashes.nth(u64::from(node)).nth(nth).rng()
     }
 
     /// Whether nodes that are killed at time `now` are killed only after they were elected. The choice is the
     /// same for all of them, so that one leader after the other is killed.
-    pub fn kill_as_leader(&self, now: u64) -> Rng {
+    pub(crate) fn kill_as_leader(&self, now: u64) -> Rng {
         self.crashes.stream("office").nth(now).rng()
     }
 
     /// The delay of the `nth` message between a client and its node.
-    pub fn client_delay(&self, client_delay: u32, nth: u64) -> Rng {
+    pub(crate) fn client_delay(&self, client_delay: u32, nth: u64) -> Rng {
         self.clients.nth(u64::from(client_delay)).nth(nth).rng()
     }
 
     /// The initial priority of a link.
-    pub fn link_priority(&self, from: u16, to: u16) -> Rng {
+    pub(crate) fn link_priority(&self, from: u16, to: u16) -> Rng {
         self.priorities.nth((u64::from(from) << 16) | u64::from(to)).rng()
     }
 
     /// Which link gets the lowest priority at the `nth` change, and when.
-    pub fn priority_change(&self, nth: u32) -> Rng {
+    pub(crate) fn priority_change(&self, nth: u32) -> Rng {
         self.priorities.stream("change").nth(u64::from(nth)).rng()
     }
 

@@ -238,7 +238,9 @@ fn a_seed_gives_the_same_run_and_another_seed_a_different_one() {
         simulator.start(first);
         run_for(&mut simulator, 5 * SECOND);
         let steps = simulator.steps();
-        (steps, simulator.take_trace().map(|(node, line)| format!("{node:?} {line}")).collect::<Vec<_>>())
+        let mut lines = Vec::new();
+        simulator.read_trace(|node, line| lines.push(format!("{node:?} {line}")));
+        (steps, lines)
     };
     assert_eq!(run(11), run(11));
     assert_ne!(run(11), run(12));

@@ -11,7 +11,8 @@ const ROUNDS: u32 = 2;
 /// For how many rounds a message shows that its sender can be heard.
 const HEARD_ROUNDS: u32 = 10;
 
-/// Shows that a node is there, without a vote. The released `Message` cannot grow, so it is a commit of nothing.
+/// Shows that a node is there, without a vote. It is a commit of nothing.
+// A variant would be shorter, and so change what each seed simulates under a limited bandwidth.
 pub(super) fn hello() -> Message {
     Message::Commit { epoch: 0, committed: Zxid::default() }
 }

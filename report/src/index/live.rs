@@ -58,7 +58,7 @@ pub(super) fn section(live: &Live) -> Markup {
     let faults = live.nemesis.as_ref().map(|history| {
         // A fault that could not be injected is not in force.
         let spans = fault_log::spans(history).into_iter().filter(|span| span.proof_injected.is_some());
-        let row = |span: fault_log::Span| FaultRow::of(&span, span.spec(history).as_ref(), Time(live.now));
+        let row = |span: fault_log::Span| FaultRow::of(&span, Time(live.now));
         spans.map(row).collect::<Vec<_>>()
     });
     // The current second is incomplete.

@@ -21,7 +21,7 @@ pub fn render(content: &Content) -> Markup {
     let body = html! {
         @for call in &content.calls {
             tr {
-                th scope="row" class="kind" { (Visible(&call.caller)) }
+                th scope="row" class="kind" { (Visible(&call.parties())) }
                 td.wide { code { (Visible(&call.name)) } }
                 @for count in [call.requests, call.values, call.empty, call.errors, call.pushes] {
                     td.n { @if count > 0 { (count) } }

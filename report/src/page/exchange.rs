@@ -86,5 +86,9 @@ fn caption(action: Action) -> &'static str {
         Action::Outage => "lost; the server has an outage",
         Action::Failover => "lost; the cluster fails over",
         Action::KillCaller => "lost; the caller is killed",
+        Action::Conflict => "refused with a deadlock or a serialization failure",
+        Action::ReadOnly => "refused; the connection is read-only",
+        Action::Http429 => "refused with status 429",
+        Action::Http503 => "refused with status 503",
     }
 }

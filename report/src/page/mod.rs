@@ -26,7 +26,7 @@
 mod anomaly;
 mod calls;
 mod cause;
-pub mod charts;
+pub(crate) mod charts;
 mod data;
 mod diagram;
 mod exchange;

@@ -186,7 +186,7 @@ impl Brush<'_> {
     }
 
     /// A dashed straight line.
-    pub fn dashes(
+    pub(crate) fn dashes(
         &mut self,
         from: (f64, f64),
         until: (f64, f64),
@@ -205,12 +205,17 @@ impl Brush<'_> {
     }
 
     /// A filled polygon.
-    pub fn polygon(&mut self, points: &[(f64, f64)], colour: RGBColor) -> Result<(), PictureError> {
+    pub(crate) fn polygon(&mut self, points: &[(f64, f64)], colour: RGBColor) -> Result<(), PictureError> {
         self.backend.fill_polygon(points.iter().copied().map(large), &colour).map_err(backend_error)
     }
 
     /// A filled disc.
-    pub fn disc(&mut self, centre: (f64, f64), radius: f64, colour: RGBColor) -> Result<(), PictureError> {
+    pub(crate) fn disc(
+        &mut self,
+        centre: (f64, f64),
+        radius: f64,
+        colour: RGBColor,
+    ) -> Result<(), PictureError> {
         let radius = (radius * f64::from(SCALE)).round() as u32;
         self.backend.draw_circle(large(centre), radius, &colour, true).map_err(backend_error)
     }
@@ -271,7 +276,12 @@ impl Brush<'_> {
     }
 
     /// The text at a tick or an axis.
-    pub fn axis_text(&mut self, at: (f64, f64), words: &str, align: Align) -> Result<(), PictureError> {
+    pub(crate) fn axis_text(
+        &mut self,
+        at: (f64, f64),
+        words: &str,
+        align: Align,
+    ) -> Result<(), PictureError> {
         self.text(at, words, 13.0, Face::Sans, colour::SOFT, align)
     }
 }

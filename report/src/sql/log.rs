@@ -33,7 +33,6 @@ struct Line {
 }
 
 /// What a client sent for one operation.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
     /// The server, if the client chose it.
@@ -49,7 +48,6 @@ pub fn read(folder: &Path, history: &History, calls: &[Index]) -> Vec<Vec<Sent>>
 }
 
 /// The same, grouped by request.
-#[doc(hidden)]
 pub fn requests(folder: &Path, history: &History, calls: &[Index]) -> Vec<Requests> {
     let mut all = vec![Requests::default(); calls.len()];
     let Ok(file) = File::open(folder.join(FILE)) else { return all };

@@ -63,7 +63,7 @@ pub enum Shape {
 }
 
 /// The width of a character, in DejaVu Sans Mono at 13 pixels.
-pub const CHAR_WIDTH: f64 = 7.85;
+pub(crate) const CHAR_WIDTH: f64 = 7.85;
 const PADDING: f64 = 10.0;
 const ROW: f64 = 28.0;
 /// What each further line adds to a row.

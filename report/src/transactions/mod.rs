@@ -6,13 +6,13 @@
 //! | [`graph`] | the layout of its transactions and dependencies |
 //! | [`classes`] | the classes of anomalies that were found |
 //! | [`levels`] | the status of each isolation level, and its place in the diagram |
-//! | [`vendors`] | what SQL databases call these levels |
+//! | `vendors` | what SQL databases call these levels |
 
 pub mod classes;
 pub mod graph;
 pub mod levels;
 pub mod summary;
-pub mod vendors;
+pub(crate) mod vendors;
 
 use elenchus_core::figure;
 use elenchus_core::verdict::Verdict;

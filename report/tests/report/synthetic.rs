@@ -1,7 +1,9 @@
 //! Synthetic trials: directories like those of real trials, generated from a seed.
 
 use elenchus_core::event::{Event, Index, Kind};
-use elenchus_core::fault::{ClockFault, Cut, CutMode, Fault, FaultId, Link, Proof, Shape, Target};
+use elenchus_core::fault::{
+    ClockFault, Cut, CutMode, Fault, FaultAction, FaultId, Link, Proof, Shape, Target,
+};
 use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_injected, encode_note};
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::process::{NodeId, Process};
@@ -356,15 +358,18 @@ fn faults() -> Vec<Event> {
             .collect::<Vec<_>>()
     };
     let cut = links(&[1, 2], &[3, 4, 5]);
-    let partition =
-        Fault::Partition { shape: Shape::Halves, cut: Cut::Links(cut.clone()), manner: CutMode::Drop };
-    let kill = Fault::Kill { nodes: Target::Nodes(vec![node(5)]) };
-    let pause = Fault::Pause { nodes: Target::Primaries };
-    let clock = Fault::Clock {
+    let partition = Fault::from(FaultAction::Partition {
+        shape: Shape::Halves,
+        cut: Cut::Links(cut.clone()),
+        manner: CutMode::Drop,
+    });
+    let kill = Fault::from(FaultAction::Kill { nodes: Target::Nodes(vec![node(5)]) });
+    let pause = Fault::from(FaultAction::Pause { nodes: Target::Primaries });
+    let clock = Fault::from(FaultAction::Clock {
         nodes: Target::Nodes(vec![node(1), node(4)]),
         skew: ClockFault::Bump { delta_ms: 8_200 },
-    };
-    let missed = Fault::Kill { nodes: Target::Nodes(vec![node(2)]) };
+    });
+    let missed = Fault::from(FaultAction::Kill { nodes: Target::Nodes(vec![node(2)]) });
     let proof =
         |nodes: Vec<NodeId>, hit, text: &str| Ok(Proof { nodes, links: vec![], hit, text: text.into() });
     let mut events = Vec::new();

@@ -9,7 +9,7 @@ use crate::plan::TrialSpec;
 use elenchus_checkers::{crashes, recovery};
 use elenchus_core::figure;
 use elenchus_core::verdict::Validity;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_report::Content;
 use std::path::{Path, PathBuf};
 
@@ -36,7 +36,7 @@ pub(super) fn find(plan: &TrialSpec, directory: &Path, content: &Content) -> Vec
 
 /// The texts that name a node, and perhaps its file.
 fn reports(content: &Content) -> Vec<String> {
-    let damages = content.faults.iter().filter(|fault| fault.fault == FaultName::Damage.as_str());
+    let damages = content.faults.iter().filter(|fault| fault.fault == FaultKind::Damage.as_str());
     let mut reports = Vec::from_iter(damages.map(|fault| format!("{} {}", fault.target, fault.proof)));
     for verdict in content
         .verdicts

@@ -147,7 +147,7 @@ pub(super) fn markdown(
             it.proof
         )
     });
-    let call_faults = plan.application.iter().flat_map(|application| &application.call_faults).flatten();
+    let call_faults = plan.call_faults().iter();
     if plan.has_call_faults() {
         page.quote("The faults at the application's calls:", call_faults.map(ToString::to_string))
     } else if faults.is_empty() {

@@ -2,24 +2,21 @@
 
 pub(crate) mod results;
 
-use super::examine::{self, Keep};
-use crate::check::judge::Judge;
+use super::examine::{Examined, Keep, Kept, Purpose, Trial};
+use super::scheduler::{self, Mode, Series, Stop};
 use crate::plan::planner::swarm;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use crate::reproduce::shrink::{self, Shrinker, Size, Trials};
+use crate::run::sharing::Parallelism;
 use crate::settings::quantity::Span;
 use crate::settings::{BugName, Campaign};
-use crate::store::remove::{Part, remove};
 use crate::store::results::{Ending, Row};
 use elenchus_core::client::Capability;
 use elenchus_core::sorting::OrderBy;
 use elenchus_reference::protocols::{KnownBug, Protocol, RAFT};
 use results::BuildResult;
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The options that all trials of the gallery share.
@@ -40,8 +37,7 @@ pub struct Gallery<'a> {
     pub shrink: Duration,
     /// The number of trials at once.
     pub jobs: usize,
-    /// Called on the thread of each job.
-    pub on_event: &'a (dyn Fn(Event<'_>) + Sync),
+    pub on_event: &'a dyn Fn(Event<'_>),
 }
 
 /// The progress of the gallery.
@@ -62,11 +58,22 @@ impl Gallery<'_> {
 
     /// Searches for the bugs, then for violations in the correct build: with `correct` seeds, or as many as any
     /// bug needed.
-    pub fn run(&self, bugs: &[&'static KnownBug], correct: Option<u64>) -> Vec<BuildResult> {
-        let mut builds = self.search_for(bugs);
-        let hardest = builds.iter().map(|build| build.rows.len() as u64).max().unwrap_or(0);
-        builds.push(self.correct_build(correct.unwrap_or(hardest)));
-        builds
+    pub fn run(&self, bugs: &[&'static KnownBug], correct: Option<u64>) -> Result<Vec<BuildResult>, String> {
+        let unsearched = |bug| BuildResult { bug, rows: Vec::new(), shrunk: None };
+        let mut searches = Searches {
+            gallery: self,
+            bugs: bugs.iter().map(|bug| (unsearched(Some(*bug)), Stage::NextSeed)).collect(),
+            correct: unsearched(None),
+            correct_seeds: correct,
+            correct_started: 0,
+        };
+        if let Some(Stop::Failed(why)) =
+            scheduler::run(self.registry, &mut searches, Mode::Simulated(self.jobs))
+        {
+            return Err(why);
+        }
+        searches.correct.rows.order_by_key(|row: &Row| row.seed);
+        Ok(searches.bugs.into_iter().map(|(build, _)| build).chain([searches.correct]).collect())
     }
 
     /// The trial of a seed, with a bug or of the correct build.
@@ -94,86 +101,143 @@ impl Gallery<'_> {
         plan.trials.into_iter().next().ok_or_else(|| "there is no trial to run".into())
     }
 
-    fn examine(&self, bug: Option<&'static KnownBug>, seed: u64, judge: &mut Judge) -> Row {
-        let plan = self.plan(bug, seed).expect("the plan of another seed was valid");
-        let folder = self.folder.join(format!("{}-{seed}", bug.map_or("correct", |bug| bug.name)));
-        let row = examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::Nothing);
-        (self.on_event)(Event::Trial { bug, row: &row });
-        row
+    fn trial(&self, bug: Option<&'static KnownBug>, seed: u64, keep: Keep) -> Result<Trial, String> {
+        let directory = self.folder.join(format!("{}-{seed}", bug.map_or("correct", |bug| bug.name)));
+        let mut trial = Trial::new(self.plan(bug, seed)?, directory, keep);
+        trial.number = seed as usize;
+        Ok(trial)
+    }
+}
+
+/// The trials of one protocol. Each bug gets one seed after the other, and several bugs are searched for at a time.
+struct Searches<'a> {
+    gallery: &'a Gallery<'a>,
+    /// The result for each bug, with what it needs next.
+    bugs: Vec<(BuildResult, Stage)>,
+    correct: BuildResult,
+    /// How many seeds the correct build gets, if the user has said so.
+    correct_seeds: Option<u64>,
+    correct_started: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    NextSeed,
+    /// The trial with this seed.
+    Shrink(u64),
+    Running,
+    Done,
+}
+
+/// Why a trial of the gallery runs. `position` is that of its bug.
+enum Task<'a> {
+    Search {
+        position: usize,
+    },
+    /// It is shrunk on its own thread, so that the other searches go on.
+    Shrink {
+        position: usize,
+        registry: &'a Registry,
+        time: Duration,
+        size: Option<Size>,
+    },
+    Correct,
+}
+
+impl Purpose for Task<'_> {
+    fn checked(&mut self, examined: &Examined) -> Kept {
+        if let Task::Shrink { registry, time, size, .. } = self {
+            *size = shrunk(registry, &examined.trial.directory, *time);
+        }
+        Kept::Nothing
+    }
+}
+
+fn shrunk(registry: &Registry, directory: &Path, time: Duration) -> Option<Size> {
+    let whole = shrink::script_of_trial(registry, directory, None).ok()?;
+    let trials = Trials::new(registry, 1, Instant::now() + time, u64::MAX);
+    let mut shrinker = Shrinker::begin(&trials, whole)?;
+    shrinker.run(|_, _| {});
+    Some(shrinker.size())
+}
+
+impl<'a> Searches<'a> {
+    fn next_of_correct_build(&mut self) -> Result<Option<(Trial, Task<'a>)>, String> {
+        let hardest = self.bugs.iter().map(|(build, _)| build.rows.len() as u64).max().unwrap_or(0);
+        let is_due = self.bugs.iter().all(|(_, stage)| *stage == Stage::Done);
+        if !is_due || self.correct_started >= self.correct_seeds.unwrap_or(hardest) {
+            return Ok(None);
+        }
+        let seed = self.gallery.first_seed.wrapping_add(self.correct_started);
+        self.correct_started += 1;
+        Ok(Some((self.gallery.trial(None, seed, Keep::Nothing)?, Task::Correct)))
     }
 
-    /// Searches for the bugs, several at a time, each with one seed after the other.
-    fn search_for(&self, bugs: &[&'static KnownBug]) -> Vec<BuildResult> {
-        self.in_parallel(bugs.len() as u64, |position, judge| {
-            let build = self.build(bugs[position as usize], judge);
-            (self.on_event)(Event::Searched(&build));
-            build
-        })
-    }
-
-    /// The results of `work` for the positions below `count`, in their order. Each job has its own judge.
-    fn in_parallel<T: Send>(&self, count: u64, work: impl Fn(u64, &mut Judge) -> T + Sync) -> Vec<T> {
-        let (next, results) = (AtomicU64::new(0), Mutex::new(BTreeMap::new()));
-        std::thread::scope(|scope| {
-            for _ in 0..count.min(self.jobs as u64) {
-                scope.spawn(|| {
-                    let mut judge = Judge::default();
-                    while let position = next.fetch_add(1, Ordering::Relaxed)
-                        && position < count
-                    {
-                        let result = work(position, &mut judge);
-                        results
-                            .lock()
-                            .expect("no job panics while it holds the lock")
-                            .insert(position, result);
-                    }
-                });
-            }
-        });
-        results.into_inner().expect("no job panics while it holds the lock").into_values().collect()
-    }
-
-    fn build(&self, bug: &'static KnownBug, judge: &mut Judge) -> BuildResult {
-        let mut build = BuildResult { bug: Some(bug), rows: Vec::new(), shrunk: None };
-        for seed in (0..self.seeds).map(|position| self.first_seed.wrapping_add(position)) {
-            build.rows.push(self.examine(Some(bug), seed, judge));
-            if build.violations().count() >= self.finds {
-                break;
-            }
+    fn after_seed(&self, build: &BuildResult) -> Stage {
+        let Gallery { finds, seeds, shrink, .. } = *self.gallery;
+        if build.violations().count() < finds && (build.rows.len() as u64) < seeds {
+            return Stage::NextSeed;
         }
         // The earlier a violation is visible, the fewer events there are to leave out.
-        let soonest = build.violations().min_by_key(|row| (row.first_ns.unwrap_or(u64::MAX), row.seed));
-        let soonest = soonest.map(|row| row.seed);
-        build.shrunk = soonest.and_then(|seed| self.shrunk(bug, seed, judge));
-        build
-    }
-
-    /// Shrinks a trial with a violation, unless the options forbid it. Returns the size.
-    fn shrunk(&self, bug: &'static KnownBug, seed: u64, judge: &mut Judge) -> Option<Size> {
-        let time = self.shrink;
-        if time.is_zero() {
-            return None;
+        match build.violations().min_by_key(|row| (row.first_ns.unwrap_or(u64::MAX), row.seed)) {
+            Some(soonest) if !shrink.is_zero() => Stage::Shrink(soonest.seed),
+            _ => Stage::Done,
         }
-        let plan = self.plan(Some(bug), seed).expect("the plan of another seed was valid");
-        let folder = self.folder.join(format!("{}-{seed}-whole", bug.name));
-        examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::All);
-        let whole = shrink::script_of_trial(self.registry, &folder, None);
-        let _ = remove(&folder, Part::Whole);
-        let trials = Trials::new(self.registry, 1, Instant::now() + time, u64::MAX);
-        let mut shrinker = Shrinker::begin(&trials, whole.ok()?)?;
-        shrinker.run(|_, _| {});
-        let size = shrinker.size();
-        (self.on_event)(Event::Shrunk { bug, seed, size });
-        Some(size)
     }
 
-    /// Runs the correct build with so many seeds.
-    fn correct_build(&self, seeds: u64) -> BuildResult {
-        let mut rows = self.in_parallel(seeds, |position, judge| {
-            self.examine(None, self.first_seed.wrapping_add(position), judge)
-        });
-        rows.order_by_key(|row: &Row| row.seed);
-        BuildResult { bug: None, rows, shrunk: None }
+    fn advance(&mut self, position: usize, next: Stage) {
+        let (build, stage) = &mut self.bugs[position];
+        *stage = next;
+        if next == Stage::Done {
+            (self.gallery.on_event)(Event::Searched(build));
+        }
+    }
+}
+
+impl<'a> Series for Searches<'a> {
+    type Purpose = Task<'a>;
+
+    fn next(&mut self, _: Parallelism) -> Result<Option<(Trial, Task<'a>)>, String> {
+        let is_due = |(_, stage): &(BuildResult, Stage)| matches!(stage, Stage::NextSeed | Stage::Shrink(_));
+        let Some(position) = self.bugs.iter().position(is_due) else { return self.next_of_correct_build() };
+        let gallery = self.gallery;
+        let (build, stage) = &mut self.bugs[position];
+        Ok(Some(match std::mem::replace(stage, Stage::Running) {
+            Stage::Shrink(seed) => {
+                let task =
+                    Task::Shrink { position, registry: gallery.registry, time: gallery.shrink, size: None };
+                (gallery.trial(build.bug, seed, Keep::All)?, task)
+            }
+            _ => {
+                let seed = gallery.first_seed.wrapping_add(build.rows.len() as u64);
+                (gallery.trial(build.bug, seed, Keep::Nothing)?, Task::Search { position })
+            }
+        }))
+    }
+
+    fn record(&mut self, task: Task<'a>, Examined { row, .. }: Examined) -> Result<(), String> {
+        let on_event = self.gallery.on_event;
+        match task {
+            Task::Correct => {
+                on_event(Event::Trial { bug: None, row: &row });
+                self.correct.rows.push(row);
+            }
+            Task::Search { position } => {
+                let (build, _) = &mut self.bugs[position];
+                on_event(Event::Trial { bug: build.bug, row: &row });
+                build.rows.push(row);
+                self.advance(position, self.after_seed(&self.bugs[position].0));
+            }
+            Task::Shrink { position, size, .. } => {
+                let (build, _) = &mut self.bugs[position];
+                build.shrunk = size;
+                if let Some((bug, size)) = build.bug.zip(size) {
+                    on_event(Event::Shrunk { bug, seed: row.seed, size });
+                }
+                self.advance(position, Stage::Done);
+            }
+        }
+        Ok(())
     }
 }
 

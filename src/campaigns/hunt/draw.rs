@@ -14,7 +14,7 @@ use crate::store::results::{Drawn, Rows};
 use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::undone::STRICT_DISK;
-use elenchus_nemeses::{FaultKind, FaultName, Selection, target::Reach};
+use elenchus_nemeses::{FaultKind, Selection, target::Reach};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -460,7 +460,7 @@ fn can_hit(plan: &TrialSpec) -> bool {
     let needs_peers = |kind: &FaultKind| {
         let targets = plan.nemesis_options.as_ref().and_then(|options| options.of(kind).targets.as_deref());
         let is_command = FaultKind::builtin().all(|builtin| builtin != *kind);
-        *kind == FaultName::Packets || is_command && targets == Some(&[Reach::Primaries])
+        *kind == FaultKind::Packets || is_command && targets == Some(&[Reach::Primaries])
     };
     plan.nodes.len() > 1 || !plan.nemesis.iter().any(needs_peers)
 }

@@ -5,9 +5,8 @@ use super::space::Choice;
 use crate::plan::TrialSpec;
 use crate::store::results::Rows;
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::fault_traits::Trait;
-use elenchus_nemeses::{Definition, FaultKind, FaultName};
+use elenchus_nemeses::{Definition, FaultKind};
 
 /// The entry of a known system already has all that the system promises.
 pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
@@ -22,7 +21,7 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
         let Definition { name, promise: Some(promise), .. } = fault.definition() else { continue };
         let is_it = |kind: &FaultKind| kind.as_str().trim_start_matches("own-") == *name;
         if space.faults.iter().chain(&in_each_trial).any(is_it)
-            || fault == FaultName::Membership && !is_replicated
+            || fault == FaultKind::Membership && !is_replicated
         {
             continue;
         }
@@ -32,7 +31,7 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
         });
     }
     let has_digest = base.audit_table().is_some_and(|table| table.digest.is_some())
-        || cluster.client.offers(Extension::Digest);
+        || cluster.client.offers(Capability::Digest);
     if is_replicated && !has_digest && !cluster.client.capabilities().contains(&Capability::Peek) {
         gaps.push("comparing replicas; set `cluster.audit.digest`, or give the client `peek`".into());
     }

@@ -1,7 +1,8 @@
 //! Spends a part of a hunt on finding the cause of each new violation, while the search goes on.
 
-use super::Budget;
-use crate::campaigns::scheduler::Priority;
+use crate::campaigns::examine::Trial;
+use crate::campaigns::experiments;
+use crate::campaigns::scheduler::Budget;
 use crate::check::report::cause::Cause;
 use crate::check::{symptom, verdicts};
 use crate::plan::TrialSpec;
@@ -25,6 +26,14 @@ const LONG_HUNT: Duration = Duration::from_secs(600);
 const RUNS_MAX: u64 = 120;
 const AT_ONCE_MAX: usize = 3;
 const INVESTIGATIONS_MAX: usize = 8;
+
+/// Who gets most of the jobs while a finding is investigated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Priority {
+    Experiments,
+    /// One experiment starts after each trial, and is usually much shorter.
+    Trials,
+}
 
 pub(super) struct Investigations<'a> {
     registry: &'a Registry,
@@ -139,14 +148,17 @@ impl<'a> Investigations<'a> {
     }
 
     /// They share the jobs equally, so that a violation that is slow to reproduce holds up no other.
-    pub fn experiment(&mut self, jobs: usize) -> Option<Experiment> {
+    pub fn experiment(&mut self, jobs: usize) -> Option<(Trial, Experiment)> {
         self.open.sort_by_key(|(_, investigation)| investigation.running());
-        self.open.iter_mut().find_map(|(_, investigation)| investigation.next(jobs))
+        let registry = self.registry;
+        self.open
+            .iter_mut()
+            .find_map(|(_, investigation)| experiments::next(registry, investigation, jobs, &log_run))
     }
 
     pub fn record(&mut self, finished: Finished) {
         if let Some((_, investigation)) = self.open.iter_mut().find(|(_, open)| finished.is_in(&open.out)) {
-            investigation.record(finished).inspect(|line| log::info!("{line}"));
+            investigation.record(finished).inspect(|line| log_run(line));
         }
     }
 
@@ -171,6 +183,10 @@ impl<'a> Investigations<'a> {
         }
         self.settled_at = None;
     }
+}
+
+fn log_run(line: &str) {
+    log::info!("{line}");
 }
 
 fn priority(budget: Budget) -> Priority {

@@ -10,6 +10,7 @@
 //! | `investigations` | looks for the cause of each new finding |
 //! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
+//! | `preparation` | makes the snapshot from which the trials of a sweep start |
 //! | `sweep` | replaces all that but `retention` for an application, whose faults are aimed at its calls |
 
 mod calibration;
@@ -18,6 +19,7 @@ mod draw;
 pub(crate) mod gaps;
 mod investigations;
 mod picker;
+pub(crate) mod preparation;
 mod retention;
 mod space;
 pub(crate) mod sweep;
@@ -29,92 +31,170 @@ pub(crate) use calibration::Calibration;
 pub(crate) use retention::Retention;
 pub(crate) use space::Space;
 
-use super::scheduler::{Priority, Trials};
-use crate::plan::TrialSpec;
+use super::examine::{Examined, Kept, Purpose, Trial};
+use super::experiments;
+use super::recorder::{Printer, Recorder};
+use super::scheduler::{self, Budget, Method, Mode, Series, Stop};
 use crate::registry::Registry;
-use crate::reproduce::shrink::live::{Experiment, Finished};
+use crate::reproduce::shrink::live::Experiment;
 use crate::run::sharing::{self, Parallelism};
+use crate::store::results::causes::Explanation;
 use crate::store::results::{self, Drawn, Ending, Row, Rows, Shard};
 use crash_sweep::CrashSweep;
 use draw::Steering;
 use elenchus_core::random::Seed;
-use investigations::Investigations;
+use investigations::{Investigations, Priority};
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A hunt gives up if so many trials have ended and none could run.
 const BROKEN_MAX: usize = 3;
 /// One in so many trials may still have a fault whose bug is understood, because it may trigger others too.
 const UNSTEERED_INTERVAL: usize = 4;
+/// While a finding is investigated, one in so many jobs or starts is for the next trial.
+const TRIAL_SHARE: usize = 4;
 
-/// The time of a hunt, over all its runs.
-#[derive(Clone, Copy)]
-pub(crate) struct Budget {
-    whole: Duration,
-    earlier: Duration,
-    began: Instant,
+/// What both kinds of hunt do with their results.
+pub(crate) struct Ledger<'a, 'r> {
+    pub recorder: &'a mut Recorder<'r>,
+    pub printer: &'a dyn Printer,
+    pub retention: Retention<'a>,
+    pub shard: Shard,
+    pub budget: Budget,
 }
 
-impl Budget {
-    /// Starts the clock of a hunt that already has these results.
-    pub fn resume(whole: Duration, rows: &Rows) -> Budget {
-        Budget { whole, earlier: Duration::from_millis(results::spent_ms(rows)), began: Instant::now() }
+impl Ledger<'_, '_> {
+    fn rows(&self) -> &Rows {
+        self.recorder.rows()
     }
 
-    fn spent(self) -> Duration {
-        self.earlier + self.began.elapsed()
+    fn add(&mut self, mut row: Row, explanations: &[Explanation]) -> Result<(), String> {
+        row.spent_ms = Some(self.budget.spent_ms());
+        self.retention.admit(&row, self.rows(), explanations);
+        self.recorder.add(row, self.printer)
     }
 
-    pub fn left(self) -> Duration {
-        self.whole.saturating_sub(self.spent())
+    fn show(&self, running: usize) {
+        self.printer.tick(self.rows(), running);
+    }
+
+    /// Only a result that was recorded after the end of the budget shows that the hunt is complete.
+    fn close(&mut self, stop: Option<Stop>) -> Option<Stop> {
+        let is_noted = Duration::from_millis(results::spent_ms(self.rows())) >= self.budget.whole;
+        if stop.is_some() || is_noted || !self.budget.left().is_zero() {
+            return stop;
+        }
+        let noted = self.recorder.results.note_spent(self.budget.spent_ms());
+        noted.err().map(|error| Stop::Failed(error.to_string()))
     }
 }
 
 /// The trials of a hunt or of one shard.
-pub(crate) struct Hunt<'a> {
+struct Hunt<'a, 'r> {
     space: &'a Space<'a>,
-    shard: Shard,
-    budget: Budget,
-    retention: Retention<'a>,
+    ledger: Ledger<'a, 'r>,
     /// What the trials without a result have drawn.
     running: BTreeMap<usize, Drawn>,
     investigations: Investigations<'a>,
+    /// How many experiments were started since the last trial.
+    experiments_in_a_row: usize,
     crash_sweep: CrashSweep,
     parallelism: Parallelism,
 }
 
-impl<'a> Hunt<'a> {
-    /// `rows` are the results of earlier runs.
-    pub fn new(
-        (registry, space): (&'a Registry, &'a Space<'a>),
-        shard: Shard,
-        budget: Budget,
-        retention: Retention<'a>,
-        rows: &Rows,
-    ) -> Hunt<'a> {
-        let investigations = Investigations::new(registry, retention.folder, &space.base, rows);
-        let parallelism = Parallelism::given(1);
-        let crash_sweep = space.crash_point_settings().map(|it| CrashSweep::new(&it)).unwrap_or_default();
-        Hunt {
-            space,
-            shard,
-            budget,
-            retention,
-            running: BTreeMap::new(),
-            investigations,
-            crash_sweep,
-            parallelism,
+/// Why a trial of a hunt runs.
+enum Task {
+    Search,
+    Experiment(Box<Experiment>),
+}
+
+type Next = Result<Option<(Trial, Task)>, String>;
+
+impl Purpose for Task {
+    fn checked(&mut self, examined: &Examined) -> Kept {
+        match self {
+            Task::Search => examined.kept(),
+            Task::Experiment(experiment) => experiment.checked(examined),
         }
     }
 
+    fn comes_in_groups(&self) -> bool {
+        matches!(self, Task::Experiment(_))
+    }
+}
+
+/// Hunts until the budget is spent.
+pub(crate) fn run<'a>(
+    registry: &'a Registry,
+    space: &'a Space<'a>,
+    ledger: Ledger<'a, '_>,
+    parallelism: Parallelism,
+) -> Option<Stop> {
+    let mode = Mode::Live(parallelism, Some(ledger.budget));
+    let mut hunt = Hunt {
+        space,
+        running: BTreeMap::new(),
+        investigations: Investigations::new(registry, ledger.retention.folder, &space.base, ledger.rows()),
+        experiments_in_a_row: 0,
+        crash_sweep: space.crash_point_settings().map(|it| CrashSweep::new(&it)).unwrap_or_default(),
+        parallelism,
+        ledger,
+    };
+    let stop = scheduler::run(registry, &mut hunt, mode);
+    hunt.investigations.finish();
+    hunt.ledger.close(stop)
+}
+
+impl Hunt<'_, '_> {
+    fn trial_first(&mut self) -> Next {
+        if self.experiments_in_a_row == 0
+            && let Some(experiment) = self.experiment()
+        {
+            return Ok(Some(experiment));
+        }
+        self.trial()
+    }
+
+    fn experiment_first(&mut self) -> Next {
+        let jobs = self.parallelism.jobs();
+        let is_trial_due =
+            self.running.is_empty() && (jobs > 1 || self.experiments_in_a_row + 1 >= TRIAL_SHARE);
+        if !is_trial_due && let Some(experiment) = self.experiment() {
+            return Ok(Some(experiment));
+        }
+        // The next experiments depend on those that run, and must not have to wait for long trials then.
+        if self.running.len() < jobs.div_ceil(TRIAL_SHARE) { self.trial() } else { Ok(None) }
+    }
+
+    fn experiment(&mut self) -> Option<(Trial, Task)> {
+        let (trial, experiment) = self.investigations.experiment(self.parallelism.jobs())?;
+        self.experiments_in_a_row += 1;
+        Some((trial, Task::Experiment(experiment.into())))
+    }
+
+    fn trial(&mut self) -> Next {
+        let rows = self.ledger.rows();
+        if rows.len() >= BROKEN_MAX && rows.values().all(|row| row.end == Ending::Broken) {
+            return Err("no trial could run; make `test` work with this campaign first".into());
+        }
+        let is_free = |number: &usize| !rows.contains_key(number) && !self.running.contains_key(number);
+        let Shard { index, of } = self.ledger.shard;
+        let number = (index - 1..).step_by(of).find(is_free).expect("there is no last");
+        let (plan, drawn) = self.draw(number)?;
+        self.running.insert(number, drawn);
+        self.experiments_in_a_row = 0;
+        Ok(Some((self.ledger.recorder.trial(number, plan), Task::Search)))
+    }
+
     /// The trial of this number: one of the sweep if that is due, and otherwise an ordinary one.
-    fn draw(&mut self, trial: usize, rows: &Rows) -> Result<draw::Trial, String> {
+    fn draw(&mut self, trial: usize) -> Result<draw::Trial, String> {
+        let rows = self.ledger.rows();
         let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
         let running = Vec::from_iter(self.running.values());
         let steering = self.steering(rows);
         let earlier = rows.len() + running.len();
         if earlier == 0 {
-            return draw::calibration(self.space, seed, self.budget.whole, &steering);
+            return draw::calibration(self.space, seed, self.ledger.budget.whole, &steering);
         }
         if let Some(offer) = self.crash_sweep.due(rows)
             && earlier.is_multiple_of(offer.interval())
@@ -145,47 +225,37 @@ impl<'a> Hunt<'a> {
     }
 }
 
-impl Trials for Hunt<'_> {
-    fn next(&mut self, rows: &Rows) -> Result<Option<(usize, TrialSpec)>, String> {
-        if rows.len() >= BROKEN_MAX && rows.values().all(|row| row.end == Ending::Broken) {
-            return Err("no trial could run; make `test` work with this campaign first".into());
+impl Series for Hunt<'_, '_> {
+    type Purpose = Task;
+
+    fn next(&mut self, parallelism: Parallelism) -> Next {
+        self.parallelism = parallelism;
+        match self.investigations.update(self.ledger.rows(), self.ledger.budget, parallelism.jobs()) {
+            None => self.trial(),
+            Some(Priority::Experiments) => self.experiment_first(),
+            Some(Priority::Trials) => self.trial_first(),
         }
-        // Only a result that was recorded after the end shows that the hunt is complete.
-        let is_complete = Duration::from_millis(results::spent_ms(rows)) >= self.budget.whole;
-        if is_complete || self.budget.left().is_zero() && !self.running.is_empty() {
-            return Ok(None);
-        }
-        let is_free = |trial: &usize| !rows.contains_key(trial) && !self.running.contains_key(trial);
-        let trial = (self.shard.index - 1..).step_by(self.shard.of).find(is_free).expect("there is no last");
-        let (plan, drawn) = self.draw(trial, rows)?;
-        self.running.insert(trial, drawn);
-        Ok(Some((trial, plan)))
     }
 
-    fn ended(&mut self, row: &mut Row, earlier: &Rows) {
+    fn doubt(&self, task: &Task, examined: &Examined) -> Option<Method> {
+        match task {
+            Task::Search => Method::against_neighbours(examined, self.ledger.rows().values()),
+            Task::Experiment(_) => None,
+        }
+    }
+
+    fn record(&mut self, task: Task, examined: Examined) -> Result<(), String> {
+        if let Task::Experiment(experiment) = task {
+            self.investigations.record(experiments::finish(*experiment, examined));
+            return Ok(());
+        }
+        let mut row = examined.row;
         row.drawn = self.running.remove(&row.trial).unwrap_or_default();
         self.crash_sweep.end(row.trial);
-        row.spent_ms = u64::try_from(self.budget.spent().as_millis()).ok();
-        self.retention.admit(row, earlier, &self.investigations.explanations);
+        self.ledger.add(row, &self.investigations.explanations)
     }
 
-    fn adapt(&mut self, parallelism: Parallelism) {
-        self.parallelism = parallelism;
-    }
-
-    fn investigating(&mut self, rows: &Rows) -> Option<Priority> {
-        self.investigations.update(rows, self.budget, self.parallelism.jobs())
-    }
-
-    fn experiment(&mut self) -> Option<Experiment> {
-        self.investigations.experiment(self.parallelism.jobs())
-    }
-
-    fn experiment_ended(&mut self, finished: Finished) {
-        self.investigations.record(finished);
-    }
-
-    fn finish(&mut self) {
-        self.investigations.finish();
+    fn show(&self, running: usize) {
+        self.ledger.show(running);
     }
 }

@@ -38,6 +38,10 @@ impl Retention<'_> {
             return;
         }
         let path = |row: &Row| self.folder.join(row.directory());
+        if row.is_void() {
+            let _ = remove(&path(row), Part::Whole);
+            return;
+        }
         let kept = Vec::from_iter(earlier.values().filter(|it| it.end != Ending::Valid && path(it).is_dir()));
         // Another bug may have the signature of one that is understood.
         let is_explained =

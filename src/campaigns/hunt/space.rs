@@ -12,7 +12,7 @@ use crate::store::results::{Ending, Rows};
 use elenchus_core::crash_point::{CRASH_POINT, PointName};
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::undone::STRICT_DISK;
-use elenchus_nemeses::{FaultKind, FaultName, FaultSettings};
+use elenchus_nemeses::{FaultKind, FaultSettings};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -97,7 +97,7 @@ impl<'a> Space<'a> {
             }
         }
         // A system that does not sync its writes promises nothing about a failed sync either.
-        let syncs = space.faults.contains(&FaultName::Power.into());
+        let syncs = space.faults.contains(&FaultKind::Power);
         space.settings.retain(|it| it.key() != STRICT_DISK || it.at.is_some() || syncs);
         // Each trial has the upgrade then, which would keep the steps of a scenario from hitting.
         if selection.upgrade_to.is_none() {
@@ -302,7 +302,7 @@ impl<'a> Space<'a> {
     pub(super) fn may_hurry(&self, kind: &FaultKind) -> bool {
         let is_known = self.base.server.as_ref().is_some_and(|server| server.system.is_some());
         let is_builtin = FaultKind::builtin().any(|builtin| builtin == *kind);
-        let loses_data = *kind == FaultName::Membership || *kind == FaultName::Damage;
+        let loses_data = *kind == FaultKind::Membership || *kind == FaultKind::Damage;
         (is_builtin || is_known) && !loses_data && !self.has_limits(kind)
     }
 

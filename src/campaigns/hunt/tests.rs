@@ -1,5 +1,6 @@
 use super::*;
 use crate::check::observers::timing::Timing;
+use crate::plan::TrialSpec;
 use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
 use crate::settings::Campaign;
@@ -363,7 +364,7 @@ fn an_avoided_fault_is_drawn_neither_alone_nor_in_a_scenario() {
         let plan = |seed| draw::trial(space, Seed(seed), &Rows::new(), &[], &steering).unwrap().0;
         let plans = Vec::from_iter((0..20).map(plan));
         assert!(
-            plans.iter().all(|plan| !plan.has_fault(elenchus_nemeses::FaultName::Kill) && !plan.fail_fast)
+            plans.iter().all(|plan| !plan.has_fault(elenchus_nemeses::FaultKind::Kill) && !plan.fail_fast)
         );
         assert!(plans.iter().all(TrialSpec::has_faults));
     })

@@ -1,6 +1,5 @@
 //! The verdicts on whether a trial ran and checked everything that its campaign asked for.
 
-use super::{Checked, find};
 use crate::check::trial::RecordedTrial;
 use crate::files::file;
 use crate::plan::TrialSpec;
@@ -38,16 +37,17 @@ pub(super) fn early_end(trial: &RecordedTrial<'_>) -> Option<Verdict> {
 }
 
 /// The faults that were due after the violation that ended a trial need neither more time nor any other advice.
-pub(super) fn preempted_faults(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
-    let has_violation =
-        trial.outline.as_ref().is_some_and(|it| it.noted(NoteKind::Violation).next().is_some());
-    let Some((position, verdict)) = find(earlier, faults::NAME) else { return Vec::new() };
+pub(super) fn preempted_faults(trial: &RecordedTrial<'_>, verdict: &Verdict) -> Option<Verdict> {
+    if verdict.checker != faults::NAME || !trial.plan.fail_fast {
+        return None;
+    }
+    let has_violation = trial.outline.as_ref()?.noted(NoteKind::Violation).next().is_some();
     let only_lacks_hits = verdict.validity == Validity::Unknown && figure::UNHEALED.of(verdict).is_none();
-    if !(trial.plan.fail_fast && has_violation && only_lacks_hits) {
-        return Vec::new();
+    if !(has_violation && only_lacks_hits) {
+        return None;
     }
     let why = "the trial ended at its first violation, before all its faults had hit".into();
-    vec![Checked::Replaces(position, Verdict { why, ..verdict.clone() })]
+    Some(Verdict { why, ..verdict.clone() })
 }
 
 /// Says so if the cluster could have earlier data. That is harmless, because a trial's keys have their own prefix.

@@ -1,6 +1,7 @@
 //! The checks of what a trial has recorded beside its operations: its logs, its notes and its other files.
 //!
 //! A check reads the trial and the earlier verdicts, and returns its own. It changes none; `conclude` does that.
+//! What the other records add to a single verdict on the history is an [`Amendment`].
 //!
 //! | module | verdicts |
 //! |---|---|
@@ -24,39 +25,33 @@ use super::trial::RecordedTrial;
 use elenchus_core::verdict::Verdict;
 
 /// A check, which gets the verdicts of those before it.
-pub(super) type Check = fn(&RecordedTrial<'_>, &[Verdict]) -> Vec<Checked>;
+pub(super) type Check = fn(&RecordedTrial<'_>, &[Verdict]) -> Vec<Verdict>;
 
-/// The built-in checks, in the order of their verdicts.
-pub(super) const ALL: &[Check] = &[
-    |trial, earlier| new(course::missing_outline(trial, earlier)),
-    |trial, _| new(course::consensus(trial)),
-    |trial, _| new(course::early_end(trial)),
-    course::preempted_faults,
-    |trial, _| new(course::unwiped(trial)),
-    |trial, _| new(course::not_run(trial.plan)),
-    |trial, _| new(sql_sessions::verdict(trial)),
-    audit::failures,
+/// The built-in checks whose verdicts come before those of [`audit::failures`], in their order.
+pub(super) const BEFORE_FAILURES: &[Check] = &[
+    |trial, earlier| Vec::from_iter(course::missing_outline(trial, earlier)),
+    |trial, _| Vec::from_iter(course::consensus(trial)),
+    |trial, _| Vec::from_iter(course::early_end(trial)),
+    |trial, _| Vec::from_iter(course::unwiped(trial)),
+    |trial, _| Vec::from_iter(course::not_run(trial.plan)),
+    |trial, _| Vec::from_iter(sql_sessions::verdict(trial)),
+];
+
+/// The other built-in checks, in the order of their verdicts.
+pub(super) const AFTER_FAILURES: &[Check] = &[
     audit::steps,
-    |trial, _| new(operations::shutdown(trial)),
-    |trial, _| new(operations::upgrade(trial)),
-    |trial, _| new(log_patterns::verdict(trial)),
+    |trial, _| Vec::from_iter(operations::shutdown(trial)),
+    |trial, _| Vec::from_iter(operations::upgrade(trial)),
+    |trial, _| Vec::from_iter(log_patterns::verdict(trial)),
     maelstrom::check,
 ];
 
-/// One result of a check. Positions are those of the earlier verdicts that the check was given.
-pub(super) enum Checked {
-    New(Verdict),
-    /// The check knows more about the subject of an earlier verdict, and this one replaces that.
-    Replaces(usize, Verdict),
-    /// An earlier verdict has nothing left to report.
-    Withdraws(usize),
-}
+/// Returns a verdict with what the trial's other records add to it, if they add anything. It sees no other verdict.
+type Amendment = fn(&RecordedTrial<'_>, &Verdict) -> Option<Verdict>;
 
-fn new(verdicts: impl IntoIterator<Item = Verdict>) -> Vec<Checked> {
-    verdicts.into_iter().map(Checked::New).collect()
-}
-
-/// The first verdict of this checker, with its position.
-fn find<'v>(verdicts: &'v [Verdict], checker: &str) -> Option<(usize, &'v Verdict)> {
-    verdicts.iter().enumerate().find(|(_, verdict)| verdict.checker == checker)
-}
+pub(super) const AMENDMENTS: &[Amendment] = &[
+    course::preempted_faults,
+    maelstrom::superseded_stats,
+    maelstrom::missed_rate,
+    maelstrom::dropped_messages,
+];

@@ -1,6 +1,6 @@
 //! The verdicts `shutdown` and `upgrade`.
 
-use crate::check::outline::{InjectedFault, Outline};
+use crate::check::outline::Outline;
 use crate::check::signature::{self, Finding};
 use crate::check::trial::RecordedTrial;
 use crate::plan::TrialSpec;
@@ -10,7 +10,7 @@ use elenchus_core::figure::{FIRST_NS, WARNINGS};
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::{FaultName, upgrade};
+use elenchus_nemeses::{FaultKind, upgrade};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ fn waited(hang: &Noted) -> Duration {
 
 fn excuse<'n>(hang: &'n Noted, outline: &Outline) -> Option<&'n str> {
     let overlaps = |span: &&Span| {
-        let has_lasted = span.fault == FaultName::Damage.as_str() || span.proof_healed.is_none();
+        let has_lasted = span.fault == FaultKind::Damage.as_str() || span.proof_healed.is_none();
         span.inject.is_some_and(|(index, _)| index < hang.index)
             && (has_lasted || span.healed.is_none_or(|(_, time)| time + waited(hang) > hang.time))
     };
@@ -67,10 +67,10 @@ pub(super) fn upgrade(trial: &RecordedTrial<'_>) -> Option<Verdict> {
 
 /// What the versions show; an error if that is not a whole upgrade.
 fn upgraded(plan: &TrialSpec, outline: &Outline) -> Result<String, String> {
-    let upgrades = Vec::from_iter(outline.faults.iter().filter(|fault| fault.span.fault == upgrade::NAME));
-    let is_rollback = |fault: &&InjectedFault| fault.spec.as_ref().is_some_and(upgrade::is_rollback);
+    let upgrades = Vec::from_iter(outline.faults.iter().filter(|fault| fault.fault == upgrade::NAME));
+    let is_rollback = |fault: &&Span| fault.target.as_ref().is_some_and(upgrade::is_rollback);
     let is_rolled_back = upgrades.iter().all(is_rollback);
-    let last = &upgrades.last().ok_or("the trial ended before the upgrade")?.span;
+    let last = upgrades.last().ok_or("the trial ended before the upgrade")?;
     if last.proof_healed.is_none() {
         return Err(format!(
             "the upgrade did not finish ({})",

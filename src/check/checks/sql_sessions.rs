@@ -10,8 +10,8 @@ use elenchus_core::figure;
 use elenchus_core::store::sql_sessions::{CHECKER, SUMMARY, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
-use elenchus_systems::sql::description::Protocol;
-use elenchus_systems::sql::usage::{Route, Usage};
+use elenchus_systems::sql::description::{Protocol, SqlDescription};
+use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::properties::Data;
 use serde_json::json;
 
@@ -39,8 +39,7 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
     let (protocol, client) = plan.cluster.as_ref()?.client.database().filter(|_| !servers.is_empty())?;
     let asked = json!(client.isolation);
     let asked = asked.as_str().filter(|asked| SQL_LEVELS.contains(asked));
-    let usage = plan.cluster.as_ref()?.client.sql_usage();
-    let reads_replicas = usage.route == Route::ReplicaReads;
+    let reads_replicas = client.route == Route::ReplicaReads;
     let mut warnings = Vec::from_iter(beyond_replicas(plan).filter(|_| reads_replicas));
     // Replicas need snapshots, but are meant to run at, and be checked for, less than SERIALIZABLE.
     for server in servers.iter().filter(|server| !reads_replicas || server.isolation.starts_with("read-")) {
@@ -57,14 +56,14 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
             }
         }
     }
-    let summary = summary(servers) + &notes(&usage, protocol, servers, plan);
+    let summary = summary(servers) + &notes(client, protocol, servers, plan);
     let why = warnings.iter().fold(summary.clone(), |why, warning| why + WARNING + warning);
     let verdict = Verdict::new(CHECKER, Validity::Valid, why).with(figure::SQL_SERVERS, json!(servers));
     Some(verdict.with(SUMMARY, summary).with(figure::WARNINGS, warnings))
 }
 
 /// What the routing and the isolation level have left untested.
-fn notes(usage: &Usage, protocol: Protocol, servers: &[ServerInfo], plan: &TrialSpec) -> String {
+fn notes(usage: &SqlDescription, protocol: Protocol, servers: &[ServerInfo], plan: &TrialSpec) -> String {
     let mut notes = String::from(match usage.route {
         Route::Node => "",
         Route::Primary => "; the clients of every node followed the primary, so no replica was read",
@@ -131,7 +130,7 @@ impl Sessions<'_> {
 pub(crate) fn foreseen_warning(plan: &TrialSpec) -> Option<String> {
     let client = &plan.cluster.as_ref()?.client;
     let (protocol, database) = client.database()?;
-    if client.sql_usage().route == Route::ReplicaReads {
+    if client.sql_route() == Route::ReplicaReads {
         return beyond_replicas(plan);
     }
     let asked = json!(database.isolation);

@@ -6,16 +6,18 @@
 #[cfg(test)]
 mod tests;
 
-use super::checks::{self, Check, Checked, maelstrom};
+use super::checks::audit::{self, NodeFailures};
+use super::checks::{self, Check, maelstrom};
+use super::confirmation::Confirmation;
 use super::signature::{self, Acceptance};
 use super::trial::{BUILT_IN_PREFIX, RecordedTrial};
 use super::{excuses, remarks};
 use crate::plan::TrialSpec;
-use elenchus_checkers::{exercised, linearizability, power_failures};
+use elenchus_checkers::{exercised, linearizability, power_failures, recovery};
 use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_report::cause::CLIENT_DOUBT;
 use serde_json::{Map, Value};
 
@@ -25,10 +27,10 @@ pub(super) fn trial(
     of_history: Vec<Verdict>,
     of_programs: Vec<Verdict>,
 ) -> Vec<Verdict> {
-    let mut verdicts = of_history;
-    for check in checks::ALL {
-        verdicts = with_check(*check, trial, verdicts);
-    }
+    let verdicts = with_checks(checks::BEFORE_FAILURES, trial, of_history);
+    let verdicts = with_node_failures(trial, verdicts);
+    let mut verdicts = with_checks(checks::AFTER_FAILURES, trial, verdicts);
+    amend(trial, &mut verdicts);
     free_names(trial, &mut verdicts);
     verdicts.extend(of_programs);
 
@@ -43,23 +45,44 @@ pub(super) fn trial(
     }
     // Only now is it known whether the trial passes.
     drop_advice_unless_valid(&mut verdicts);
+    // This is last, so that it does the same to the verdicts that were stored before the trial ran again.
+    if let Some(confirmation) = trial.confirmation {
+        confirm(confirmation, &mut verdicts);
+    }
 
     verdicts.iter_mut().for_each(elenchus_secrets::hide_in_verdict);
     verdicts
 }
 
-/// Runs one more check.
-pub(super) fn with_check(check: Check, trial: &RecordedTrial<'_>, earlier: Vec<Verdict>) -> Vec<Verdict> {
-    let results = check(trial, &earlier);
-    let mut verdicts = Vec::from_iter(earlier.into_iter().map(Some));
-    for result in results {
-        match result {
-            Checked::New(verdict) => verdicts.push(Some(verdict)),
-            Checked::Replaces(position, verdict) => verdicts[position] = Some(verdict),
-            Checked::Withdraws(position) => verdicts[position] = None,
+fn with_checks(checks: &[Check], trial: &RecordedTrial<'_>, mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
+    for check in checks {
+        verdicts.extend(check(trial, &verdicts));
+    }
+    verdicts
+}
+
+/// Takes `crashes` and `recovery` from the audit, which has seen both the history's verdicts and the logs.
+pub(super) fn with_node_failures(trial: &RecordedTrial<'_>, earlier: Vec<Verdict>) -> Vec<Verdict> {
+    let Some(NodeFailures { mut exits, mut recovery, of_logs }) = audit::failures(trial, &earlier) else {
+        return earlier;
+    };
+    let audited = |verdict: Verdict| match verdict.checker.as_str() {
+        _ if audit::is_of_exits(&verdict) => exits.take(),
+        // A workload's own checker may have the same name, and must not lose its verdict.
+        recovery::NAME => recovery.take().or(Some(verdict)),
+        _ => Some(verdict),
+    };
+    earlier.into_iter().filter_map(audited).chain(of_logs).collect()
+}
+
+fn amend(trial: &RecordedTrial<'_>, verdicts: &mut [Verdict]) {
+    for verdict in verdicts {
+        for amendment in checks::AMENDMENTS {
+            if let Some(amended) = amendment(trial, verdict) {
+                *verdict = amended;
+            }
         }
     }
-    verdicts.into_iter().flatten().collect()
 }
 
 /// Renames the built-in verdicts whose names the campaign's programs have. They still count.
@@ -142,6 +165,17 @@ fn lead_with(signature: &str, verdict: &mut Verdict) {
     }
 }
 
+/// Adds what further runs of the trial have shown to its decisive verdicts.
+pub(super) fn confirm(confirmation: Confirmation, verdicts: &mut [Verdict]) {
+    let worst = Verdict::merge(verdicts).max(Validity::Unknown);
+    for verdict in verdicts.iter_mut().filter(|verdict| verdict.validity == worst) {
+        verdict.why = confirmation.qualify(&verdict.why);
+        if confirmation.doubt().is_some() {
+            verdict.validity = Validity::Unknown;
+        }
+    }
+}
+
 /// The warnings about what a trial did not exercise qualify a pass. Otherwise another verdict has their cause.
 fn drop_advice_unless_valid(verdicts: &mut [Verdict]) {
     if Verdict::merge(verdicts) == Validity::Valid {
@@ -174,17 +208,19 @@ pub(super) fn mark_unfinished(verdicts: &mut [Verdict]) {
     }
 }
 
-/// Begins the reason of the verdict at each position with the doubt about its client.
-pub(super) fn doubt_client(verdicts: &mut [Verdict], doubts: Vec<(usize, String)>) {
-    for (position, doubt) in doubts {
-        let why = format!("{doubt}; {}", verdicts[position].why);
-        verdicts[position] = Verdict { why, ..verdicts[position].clone() }.with(CLIENT_DOUBT, doubt);
+/// Begins the reason of each violation with the doubt about its client, if there is one.
+pub(super) fn doubt_client(verdicts: &mut [Verdict], doubt_about: impl Fn(&Verdict) -> Option<String>) {
+    for violation in verdicts.iter_mut().filter(|verdict| verdict.validity == Validity::Invalid) {
+        if let Some(doubt) = doubt_about(violation) {
+            violation.why = format!("{doubt}; {}", violation.why);
+            *violation = violation.clone().with(CLIENT_DOUBT, doubt);
+        }
     }
 }
 
 /// Says so where an acknowledged write is missing after a power failure.
 pub(super) fn name_power_failures(verdicts: &mut [Verdict], history: &History, plan: &TrialSpec) {
-    if plan.has_fault(FaultName::Power) {
+    if plan.has_fault(FaultKind::Power) {
         power_failures::describe_instances(history, &plan.instances(), verdicts);
     }
 }

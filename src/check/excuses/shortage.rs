@@ -10,7 +10,7 @@ use crate::files::logs::{Lines, Pattern};
 use crate::plan::TrialSpec;
 use elenchus_core::history::History;
 use elenchus_core::verdict::Verdict;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -75,7 +75,7 @@ pub(super) fn excuses(trial: &RecordedTrial<'_>, verdicts: &[Verdict]) -> Vec<Ex
 /// The shortages that no fault of the trial can have caused.
 fn unplanned(plan: &TrialSpec, outline: &Outline) -> &'static [Shortage] {
     let may_fill_disk =
-        |fault: &str| fault == FaultName::Disk.as_str() || plan.command_faults.contains_key(fault);
+        |fault: &str| fault == FaultKind::Disk.as_str() || plan.command_faults.contains_key(fault);
     if outline.spans().any(|span| may_fill_disk(&span.fault)) {
         &[Shortage::OpenFiles]
     } else {

@@ -185,11 +185,8 @@ impl Checker for CommandVerdict {
         };
         let runs = Vec::from_iter(history.operations(&Runs)?.into_iter().filter_map(run));
         let requested = requested(history);
-        let fault = |span: Span| Fault {
-            text: describe(&span, history),
-            is_requested: requested.contains(&span.id),
-            span,
-        };
+        let fault =
+            |span: Span| Fault { text: describe(&span), is_requested: requested.contains(&span.id), span };
         let faults = Vec::from_iter(fault_log::spans(history).into_iter().map(fault));
         let mut verdict = self.verdict(&runs, &faults, first_refusal(history).is_some());
         if self.has_faults
@@ -237,12 +234,12 @@ impl Fault {
 }
 
 /// `kill n1`, with the nodes that were hit.
-fn describe(span: &Span, history: &History) -> String {
+fn describe(span: &Span) -> String {
     let nodes = span.proof_injected.iter().flat_map(|proof| &proof.nodes);
     let nodes = Vec::from_iter(nodes.map(|node| node.as_str())).join(", ");
-    match span.spec(history) {
+    match &span.target {
         Some(spec) if nodes.is_empty() || spec.partition().is_some() => {
-            format!("{} ({})", span.fault, elenchus_nemeses::describe(&spec))
+            format!("{} ({})", span.fault, elenchus_nemeses::describe(spec))
         }
         _ => format!("{} {nodes}", span.fault),
     }

@@ -13,6 +13,8 @@ use elenchus_core::verdict::{Validity, Verdict};
 pub(crate) const DESTINATIONS: Figure<Vec<String>> = Figure::new("destinations");
 
 const LISTED_MAX: usize = 10;
+/// How the addresses of container engines end.
+const ENGINES: [&str; 5] = ["/docker.sock", "/docker.raw.sock", "/podman.sock", ":2375", ":2376"];
 
 struct Containment(Box<dyn Checker>);
 
@@ -27,6 +29,10 @@ impl Checker for Containment {
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
         let notes = fault_log::notes(history);
+        let destinations = fields(&notes, NoteKind::Destination, "address");
+        if let Some(why) = own_containers(&destinations, history) {
+            return Ok(Verdict::new(self.name(), Validity::Unknown, why));
+        }
         // Whether it then passed or failed, the application did not run as it does for its user.
         if let Some(why) = fields(&notes, NoteKind::StoppedConnection, "why").first() {
             return Ok(Verdict::new(self.name(), Validity::Unknown, why));
@@ -41,7 +47,7 @@ impl Checker for Containment {
         {
             verdict.why += &format!(
                 "; {address} led to the trial's new server, and not to yours. If the tests need their own user, database \
-                 or data, create them first, as in `-- sh -c './setup.sh && pytest'`"
+                 or data, create them first, as in `--setup ./setup.sh`"
             );
         }
         if let Some(why) = fields(&notes, NoteKind::CutOutput, "why").into_iter().next() {
@@ -53,7 +59,6 @@ impl Checker for Containment {
             gaps.push(why);
             verdict = verdict.with(figure::NOT_SEARCHED, gaps);
         }
-        let destinations = fields(&notes, NoteKind::Destination, "address");
         if let Some(sentence) = describe(&destinations) {
             let mut warnings = figure::WARNINGS.of(&verdict).unwrap_or_default();
             warnings.push(sentence);
@@ -61,6 +66,21 @@ impl Checker for Containment {
         }
         Ok(verdict)
     }
+}
+
+/// The refusal of tests that start their database in a container instead of using the trial's, if these do.
+fn own_containers(destinations: &[String], history: &History) -> Option<String> {
+    let engine =
+        destinations.iter().find(|address| ENGINES.iter().any(|ending| address.ends_with(ending)))?;
+    let runs = CommandRun::all(history);
+    if runs.is_empty() || runs.iter().any(|(run, _)| run.requests > 0) {
+        return None;
+    }
+    Some(format!(
+        "the tests used the container engine at {engine} and sent nothing to the cluster, so they probably start their \
+         own server, as with Testcontainers. No fault can reach that server. Make their fixture start no container if \
+         ELENCHUS_TRIAL_DIR is set, and use the variables that `elenchus up` prints instead"
+    ))
 }
 
 fn fields(notes: &[Noted], kind: NoteKind, name: &str) -> Vec<String> {

@@ -45,8 +45,7 @@ pub(crate) fn coverage<'p>(points: impl Iterator<Item = (&'p String, &'p bool)>)
 
 /// A clause that names the points that the faults preferred, and that no node passed: perhaps they are mistyped.
 pub(super) fn never_passed(history: &History, points: &BTreeMap<String, bool>) -> Option<String> {
-    let modes =
-        fault_log::spans(history).into_iter().filter_map(|span| span.spec(history)?.mode::<CrashPoint>());
+    let modes = fault_log::spans(history).into_iter().filter_map(|span| span.target?.mode::<CrashPoint>());
     let mut missing = BTreeSet::from_iter(modes.flat_map(|mode| mode.prefer));
     missing.retain(|name| points.keys().all(|known| PointName::parse(known) != PointName::parse(name)));
     let first = missing.first()?;

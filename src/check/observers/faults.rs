@@ -16,7 +16,7 @@ use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_core::{fault_log, figure};
 use elenchus_nemeses::scenario::ScenarioPlan;
-use elenchus_nemeses::{FaultKind, FaultName, Selection};
+use elenchus_nemeses::{FaultKind, Selection};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ impl TrialFaults {
         let affects_calls = has_call_faults || plan.has_fault(FaultKind::Connections);
         TrialFaults {
             faults: Faults::new(requested)
-                .with_written_specs(written)
+                .with_written(written)
                 .beyond(beyond_assumptions(plan, history))
                 .at_calls(has_call_faults)
                 .with_serving(plan.client_instances()),
@@ -150,7 +150,7 @@ impl Checker for TrialFaults {
 }
 
 /// The faults that `elenchus fault` has asked for.
-pub(super) fn requested(history: &History) -> BTreeSet<FaultId> {
+pub(crate) fn requested(history: &History) -> BTreeSet<FaultId> {
     let notes = fault_log::notes(history).into_iter().filter(|note| note.is(NoteKind::Requested));
     notes.filter_map(|note| note.field("fault")?.parse().ok().map(FaultId)).collect()
 }
@@ -173,8 +173,8 @@ fn with_missed_requests(verdict: Verdict, history: &History) -> Verdict {
     }
     let mut spans = fault_log::spans(history);
     spans.retain(|span| requested.contains(&span.id));
-    let hits = Vec::from_iter(spans.iter().filter(|span| span.hit()).map(|span| span.spec(history)));
-    let Some(missed) = spans.iter().find(|span| !hits.contains(&span.spec(history))) else { return verdict };
+    let hits = Vec::from_iter(spans.iter().filter(|span| span.hit()).map(|span| &span.target));
+    let Some(missed) = spans.iter().find(|span| !hits.contains(&&span.target)) else { return verdict };
     let reason =
         missed.injection_error().or(missed.proof().map(|proof| proof.text.as_str())).unwrap_or("no proof");
     let why = format!(
@@ -203,11 +203,11 @@ fn beyond_assumptions(plan: &TrialSpec, history: &History) -> Vec<String> {
 
 /// Says so if more nodes lied than any protocol tolerates.
 fn too_many_liars(plan: &TrialSpec, history: &History) -> Option<String> {
-    if !plan.has_fault(FaultName::Byzantine) {
+    if !plan.has_fault(FaultKind::Byzantine) {
         return None;
     }
     let lies =
-        fault_log::spans(history).into_iter().filter(|span| span.fault == FaultName::Byzantine.as_str());
+        fault_log::spans(history).into_iter().filter(|span| span.fault == FaultKind::Byzantine.as_str());
     let liars: BTreeSet<NodeId> =
         lies.filter_map(|span| span.proof_injected).flat_map(|proof| proof.nodes).collect();
     let nodes = plan.nodes.len();

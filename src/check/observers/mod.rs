@@ -35,7 +35,7 @@ use elenchus_checkers::exercised::Exercised;
 use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Perf, Progress, Recovery, Stats};
 use elenchus_core::checker::Checker;
 use elenchus_core::history::History;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_reference::multi_raft;
 use elenchus_workloads::properties::{Data, Races};
 use faults::TrialFaults;
@@ -178,10 +178,10 @@ fn progress(plan: &TrialSpec, prefix: Option<String>) -> Option<Progress> {
         .required(spec.required)
         .with_writes(plan.writes.clone())
         .with_doubt(spec.doubt.clone())
-        .with_lasting_fault(FaultName::Damage.as_str());
+        .with_lasting_fault(FaultKind::Damage.as_str());
     // The bundled nodes forward writes, and adjust their timers when a clock is set back. Other programs may not.
     if !plan.testbed().can().protocols {
-        return Some(progress.with_lasting_fault(FaultName::Clock.as_str()).without_forwarding());
+        return Some(progress.with_lasting_fault(FaultKind::Clock.as_str()).without_forwarding());
     }
     let has_ranges = spec.tolerates.is_none() && plan.protocol().ok()?.name == multi_raft::PROTOCOL.name;
     if !has_ranges {

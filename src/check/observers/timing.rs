@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     use elenchus_core::event::Event;
-    use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+    use elenchus_core::fault::{FaultAction, FaultId, Proof, Target};
     use elenchus_core::process::Process;
     use elenchus_core::value::Value;
     use elenchus_core::world::Note;
@@ -204,7 +204,8 @@ mod tests {
         let proof =
             Ok(Proof { nodes: vec![NodeId::new(node)], links: Vec::new(), hit: true, text: String::new() });
         vec![
-            fault_log::encode_inject(id, &Fault::Kill { nodes: Target::Primaries }).into_event(at(from_ms)),
+            fault_log::encode_inject(id, &FaultAction::Kill { nodes: Target::Primaries }.into())
+                .into_event(at(from_ms)),
             fault_log::encode_injected(id, "kill", &proof).into_event(at(from_ms)),
             fault_log::encode_heal(id, "kill").into_event(at(until_ms)),
             fault_log::encode_healed(id, "kill", &proof).into_event(at(until_ms)),

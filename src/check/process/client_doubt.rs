@@ -11,6 +11,7 @@ use elenchus_core::history::History;
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -29,31 +30,28 @@ struct Failures {
     count: usize,
 }
 
-/// The doubt about each violation that disappears if failures are read as indeterminate, by the position of its verdict.
+/// A function that gives the doubt about a violation, if that disappears when failures are read as indeterminate.
 pub(super) fn of(
     checkers: &[Box<dyn Checker>],
-    verdicts: &[Verdict],
     history: &History,
     budget: &Budget,
-) -> Vec<(usize, String)> {
-    let violations =
-        Vec::from_iter((0..verdicts.len()).filter(|at| verdicts[*at].validity == Validity::Invalid));
-    if violations.is_empty() || history.len() > EVENTS_MAX {
-        return Vec::new();
-    }
-    let failures = failures(history);
+) -> impl Fn(&Verdict) -> Option<String> {
+    // Most trials have no violation, and need no pass over their events.
+    let failures = LazyCell::new(|| failures(history));
     let time = budget.remaining().map_or(TIME_MAX, |left| TIME_MAX.min(left / 4));
     let budget = budget.clone().within(time);
-    let doubt = |at: usize| {
-        let checker = checkers.iter().find(|checker| checker.name() == verdicts[at].checker)?;
+    move |violation| {
+        if history.len() > EVENTS_MAX {
+            return None;
+        }
+        let checker = checkers.iter().find(|checker| checker.name() == violation.checker)?;
         let passes = |doubted: &[Failures]| is_valid_without(&**checker, history, doubted, &budget);
         if failures.is_empty() || !passes(&failures) {
             return None;
         }
         let alone = failures.chunks(1).take(ERRORS_MAX).find(|one| failures.len() > 1 && passes(one));
-        Some((at, sentence(alone.unwrap_or(&failures))))
-    };
-    violations.into_iter().filter_map(doubt).collect()
+        Some(sentence(alone.unwrap_or(&failures)))
+    }
 }
 
 fn text(error: Option<&Value>) -> String {

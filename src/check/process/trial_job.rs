@@ -137,11 +137,10 @@ fn verdicts(
     }
     // The other testbeds have no client but our own.
     if plan.cluster.is_some() {
-        let doubts = client_doubt::of(&checkers, &verdicts, history, &budget);
-        conclude::doubt_client(&mut verdicts, doubts);
+        conclude::doubt_client(&mut verdicts, client_doubt::of(&checkers, history, &budget));
     }
     let slot_nodes = plan.slot_nodes();
-    let is_routed = plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node());
+    let is_routed = plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_route().is_node());
     conclude::add_nodes(&mut verdicts, |verdict| {
         let by_slot = nodes::of(verdict, history, plan.concurrency, &slot_nodes);
         if is_routed { nodes::routed(by_slot, history, folder) } else { by_slot }

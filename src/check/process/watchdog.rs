@@ -71,9 +71,15 @@ pub struct Watchdog {
     worker: Option<Worker>,
     /// The process that follows a running trial, and the directory of the trial.
     follower: Option<(Worker, OsString)>,
+    /// When any check is cut off, whatever its job allows.
+    end: Option<Instant>,
 }
 
 impl Watchdog {
+    pub fn until(end: Option<Instant>) -> Watchdog {
+        Watchdog { worker: None, follower: None, end }
+    }
+
     /// Begins to check a trial that is about to run; [`Watchdog::judge`] does the rest. If no process can be
     /// started now, that method does it all.
     pub fn begin(&mut self, job: &Job) {
@@ -83,7 +89,9 @@ impl Watchdog {
 
     /// Checks one history, in little more time than the job allows.
     pub fn judge(&mut self, job: &Job) -> Outcome {
-        let (files, mut job_state, mut round) = (Files::of(job), JobState::default(), job.clone());
+        let files = Files::of(job);
+        let mut job_state = JobState { end: self.end, ..JobState::default() };
+        let mut round = job.clone();
         loop {
             let worker = match self.follower.take().filter(|(_, folder)| *folder == job.path) {
                 Some((follower, _)) => {
@@ -194,6 +202,8 @@ struct Crash {
 struct JobState {
     outcome: Outcome,
     deadline: Option<Instant>,
+    /// That of the watchdog.
+    end: Option<Instant>,
     /// Whether there is a verdict, so that only the report is missing.
     judged: bool,
     progress: Progress,
@@ -241,6 +251,12 @@ impl JobState {
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(Crash { why: worker.failure(job), late: false });
                 }
+            }
+            if !self.judged && self.end.is_some_and(|end| Instant::now() >= end) {
+                return Err(Crash {
+                    why: "the budget was spent before the check had ended".into(),
+                    late: true,
+                });
             }
             if job.memory_covers_history && worker.held().saturating_sub(memory::PROGRAM) > job.memory {
                 // The unread messages name the part that used the memory, and hold the decisions before it.

@@ -54,7 +54,7 @@ pub struct Habits {
 
 impl Habits {
     /// Drops the conventions for absent values if the mapping names one.
-    pub fn settle_absence(&mut self, mapping: &Mapping) {
+    pub(crate) fn settle_absence(&mut self, mapping: &Mapping) {
         if mapping.names_absent() {
             self.has_unknown_reads = false;
             self.go.iter_mut().for_each(|go| go.tells_absence = true);

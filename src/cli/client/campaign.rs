@@ -4,17 +4,15 @@
 //! SSH hosts are not supported: nodes run there only during a trial. Start a node by hand, and test the
 //! program with it.
 
-use super::{Check, CheckArgs, Exit, Extras, Report, Running, TestedClient, custom, usage};
-use crate::cli::Ended;
-use crate::cli::{broken, fresh_seed};
+use super::{Check, CheckArgs, Exit, Report, Running, TestedClient, custom, usage};
+use crate::cli::{Ended, broken, fresh_seed};
 use crate::plan::planner::Impossible;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::preflight::setup::{Reach, Setup};
-use crate::registry::{Registry, extensions};
+use crate::registry::Registry;
 use crate::run::client_check::{self, Client};
 use crate::settings::{Campaign, Nodes};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::exec::{Node, START_LIMIT};
@@ -80,15 +78,14 @@ fn plan(
     let campaign = setup.campaign().with_implemented().into_owned();
     let client = campaign.cluster.as_ref().map(|description| &description.client);
     let offers = |capability| client.is_some_and(|client| client.capabilities().contains(&capability));
-    let has = |extension| client.is_some_and(|client| client.extensions().contains(&extension));
-    let is_broker = has(Extension::Queue) || has(Extension::Log);
+    let is_broker = offers(Capability::Queue) || offers(Capability::Log);
     // The workload is not run, but a plan needs one that the client supports.
     let workload = match () {
         () if offers(Capability::Kv) => "register",
         () if offers(Capability::Watch) => "watch",
-        () if has(Extension::Queue) => "queue",
-        () if has(Extension::Log) => "log",
-        () if has(Extension::Topics) => "topics",
+        () if offers(Capability::Queue) => "queue",
+        () if offers(Capability::Log) => "log",
+        () if offers(Capability::Topics) => "topics",
         () => "register",
     };
     let is_custom = campaign.custom_workload.is_some()
@@ -211,9 +208,7 @@ async fn examine(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, client
     let start_timeout = described.map_or(START_LIMIT, |program| program.start_timeout);
     let mut subject = args.subject(tried, offered, (plan.timeout.0.max(super::TIMEOUT), start_timeout));
     subject.prefix.insert_str(0, plan.key_prefix.as_deref().unwrap_or_default());
-    let extras =
-        Extras { extensions: extensions(plan), described: client.described, custom: custom::workload(plan) };
-    let mut report = subject.run_with(extras).await;
+    let mut report = subject.run(client.described, custom::workload(plan)).await;
     if let Some(system) = client.described
         && let Err(why) = system.clean_up(&subject.prefix).await
     {

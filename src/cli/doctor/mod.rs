@@ -11,7 +11,7 @@ use crate::preflight::setup::{Reach, self_test, status};
 use crate::registry::Registry;
 use clap::Args;
 use elenchus_host::platform::is_linux;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use show::Examination;
 
 /// Arguments of `doctor`.
@@ -56,7 +56,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
         findings.extend(needs::cluster(description, testbed, &campaign.folder));
     }
     if let (Some(description), Ok(plan)) = (&campaign.cluster, &planned)
-        && plan.has_fault(FaultName::Clock)
+        && plan.has_fault(FaultKind::Clock)
     {
         findings.extend(needs::clock(description, &campaign.folder));
     }

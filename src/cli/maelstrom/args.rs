@@ -181,7 +181,7 @@ impl TestArgs {
         let possible =
             |nemesis: &Nemesis| nodes.0.len() > 1 || matches!(nemesis, Nemesis::Kill | Nemesis::Pause);
         let nemesis: BTreeSet<Nemesis> = self.nemesis.iter().copied().filter(possible).collect();
-        let kinds: BTreeSet<FaultKind> = nemesis.iter().map(|nemesis| nemesis.kind().into()).collect();
+        let kinds: BTreeSet<FaultKind> = nemesis.iter().map(|nemesis| nemesis.kind()).collect();
         let timeout = if challenge == Challenge::LinKv { (10 * self.latency).max(1000) } else { 5000 };
         let mut options = self.workload_options();
         options.0.entry("max-writes-per-key".into()).or_insert(16.into());

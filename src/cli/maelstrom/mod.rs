@@ -12,10 +12,12 @@ use super::Ended;
 use super::exit::Exit;
 use super::test::{self, Style};
 use super::{StoreArgs, broken, check, fresh_seed, serve, usage};
+use crate::campaigns::examine::{Examined, Trial};
+use crate::campaigns::sequence;
 use crate::check::checks::maelstrom::{PROTOCOL, STRICT, remarks};
 use crate::check::judge::Judge;
 use crate::check::verdicts::{self, Verdicts};
-use crate::files::{self, file, link_latest, utc};
+use crate::files::{file, link_latest, utc};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::settings::maelstrom::SYSTEM;
@@ -26,6 +28,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::{Challenge, REPLIES};
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -90,26 +93,28 @@ fn run_tests(args: &TestArgs, words: &[OsString], registry: &Registry) -> Ended 
     let plan = args.plan(registry, words, fresh_seed()).map_err(usage)?;
     args.remarks(registry, &plan.trials[0]).iter().for_each(|remark| message!("note: {remark}"));
     let time = utc::basic(SystemTime::now());
-    for trial in &plan.trials {
-        let folder = test::prepare(&args.store.store(), &plan, trial, None, &time).map_err(usage)?;
+    let store = args.store.store();
+    let trial = |spec: &TrialSpec| {
+        let trial = Trial::in_store(&store, (&plan, None), spec, &time)?;
         // Scripts also read `store/WORKLOAD/latest`.
-        if let Err(error) = link_latest(&args.store.store().campaign_directory(&trial.name), &folder) {
-            message!("elenchus: cannot link to {}: {error}", folder.display());
+        if let Err(error) = link_latest(&store.campaign_directory(&spec.name), &trial.directory) {
+            message!("elenchus: cannot link to {}: {error}", trial.directory.display());
         }
-        test::print_plan(trial, &folder);
-        let exit = match test::one(registry, trial, &folder, &args.store, Style::Quiet) {
+        test::print_plan(spec, &trial.directory);
+        Ok((trial, Style::Quiet))
+    };
+    let mut exit = Exit::Valid;
+    let ran = sequence::run(registry, plan.trials.iter().map(trial), |_, examined| {
+        exit = match examined {
+            Examined { trial, verdicts: Ok(verdicts), failure: None, .. } => {
+                conclude(&trial.plan, &trial.directory, &verdicts)
+            }
             // As in Maelstrom, a trial with a crash has no verdict.
-            (Exit::Broken, _) | (_, Some(_)) => Exit::Broken,
-            _ => match files::read_json(&folder.join(file::VERDICTS)) {
-                Ok(verdicts) => conclude(trial, &folder, &verdicts),
-                Err(error) => broken(error),
-            },
+            _ => Exit::Broken,
         };
-        if exit != Exit::Valid {
-            return Ok(exit);
-        }
-    }
-    Ok(Exit::Valid)
+        if exit == Exit::Valid { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    ran.map(|()| exit).map_err(usage)
 }
 
 fn analyze(store: &StoreArgs) -> Ended {

@@ -1,8 +1,8 @@
 //! `elenchus shrink` for a live trial.
 
 use super::ShrinkArgs;
-use crate::campaigns::experiments;
-use crate::campaigns::scheduler::Stop;
+use crate::campaigns::experiments::Experiments;
+use crate::campaigns::scheduler::{self, Mode, Stop};
 use crate::check::report::cause::Cause;
 use crate::cli::campaign::parallelism;
 use crate::cli::exit::Exit;
@@ -71,8 +71,10 @@ pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Re
     let mut investigation =
         Investigation::open(registry, (original, &args.folder), out, Goal::Shortest, budget)?;
     print_start(&investigation);
-    let stop =
-        experiments::run(registry, &mut investigation, parallelism, |line| terminal::wrapped("", line))?;
+    let on_run = &|line: &str| terminal::wrapped("", line);
+    let mut experiments = Experiments { registry, investigation: &mut investigation, on_run };
+    let stop = scheduler::run(registry, &mut experiments, Mode::Live(parallelism, None));
+    let stop = investigation.failure.clone().map(Stop::Failed).or(stop);
     let shrunk = match live::conclude(&investigation) {
         Ok(shrunk) => shrunk,
         Err(why) => return Ok(broken(&why)),

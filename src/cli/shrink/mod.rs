@@ -57,11 +57,6 @@ pub fn run(args: &ShrinkArgs, registry: &Registry) -> Ended {
         return Err(usage("--jobs must be at least 1"));
     }
     if let Some(plan) = verdicts::plan(&args.folder).ok().filter(|plan| !plan.testbed().can().replay) {
-        if plan.application.is_some() {
-            return Err(usage(
-                "the trial of a command cannot be shrunk; `elenchus hunt -- COMMAND` looks for a single fault that fails it",
-            ));
-        }
         return live::run(args, plan, registry).map_err(usage);
     }
     let began = Instant::now();

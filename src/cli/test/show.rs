@@ -6,6 +6,7 @@ use crate::check::verdicts::Verdicts;
 use crate::cli::{StoreArgs, check, verdict_line};
 use crate::files::file;
 use crate::plan::TrialSpec;
+use crate::plan::steps::Mode;
 use crate::preflight::setup::{Setup, status};
 use crate::registry::Registry;
 use crate::reproduce::sql::{REPRO, Repro};
@@ -33,8 +34,10 @@ pub(super) fn print_subject(setup: &Setup<'_>, has_other_levels: bool) {
         terminal::wrapped("testing: ", &format!("{}{}", variant.about, expected.unwrap_or_default()));
     }
     let system = campaign.server.as_ref().and_then(|server| server.system.as_ref());
-    if let Some(system) =
-        system.filter(|_| campaign.about.as_ref().is_some_and(|about| about.tested.is_empty()))
+    let is_untested = campaign.about.as_ref().is_some_and(|about| about.tested.is_empty());
+    if let Some(system) = system
+        && is_untested
+        && setup.source.members().is_empty()
     {
         output!("note: the known system `{system}` was {} before it was released", status::UNTESTED);
     }
@@ -63,25 +66,24 @@ pub(in crate::cli) fn print_plan(trial: &TrialSpec, folder: &Path) {
         1 => Some("1 scheduled fault".to_owned()),
         many => Some(format!("{many} scheduled faults")),
     });
-    let call_faults = trial.application.iter().flat_map(|application| &application.call_faults).flatten();
+    let call_faults = trial.call_faults().iter();
     faults.extend(
         call_faults.map(|fault| format!("{} at `{}`", fault.action.name(), terminal::in_line(&fault.call))),
     );
     let faults = if faults.is_empty() { "no faults".into() } else { faults.join(" + ") };
-    let load = match &trial.application {
+    let load = match trial.application_mode() {
         None if trial.concurrency == 1 => format!("1 client, {}", length(trial)),
         None => format!("{} clients, {}", trial.concurrency, length(trial)),
-        Some(_) if trial.has_faults() => format!("repeated for {}", length(trial)),
-        Some(application) if application.call_faults.is_some() => "one run and its repetition".to_owned(),
-        Some(_) => "one run".to_owned(),
+        Some(Mode::RandomFaults) => format!("repeated for {}", length(trial)),
+        Some(Mode::Record | Mode::CallFaults(_)) => "one run and its repetition".to_owned(),
+        Some(Mode::Once | Mode::StayUp) => "one run".to_owned(),
     };
-    let summary = format!(
-        "{} on {} × {}: {load}, {faults}, seed {}",
-        trial.workload,
-        trial.nodes.len(),
-        trial.system_name(),
-        trial.seed.0
-    );
+    let systems = Vec::from_iter(trial.cluster.iter().flat_map(|cluster| cluster.systems()));
+    let servers = match systems[..] {
+        [] => format!("{} × {}", trial.nodes.len(), trial.system_name()),
+        _ => systems.join(" and "),
+    };
+    let summary = format!("{} on {servers}: {load}, {faults}, seed {}", trial.workload, trial.seed.0);
     terminal::wrapped("", &summary);
     print_server(trial);
     print_cautions(trial);

@@ -9,6 +9,7 @@ use crate::settings::Campaign;
 use crate::settings::application::{
     ANY_SERVER, Application, Variable, Worker, WorkerCommand, is_workload_key,
 };
+use elenchus_core::application_call::LOCAL_HTTP;
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeMap;
@@ -56,7 +57,7 @@ pub(super) fn spec(
 
     let folder = std::path::absolute(campaign.folder.join(".")).unwrap_or_default();
     let fill = |word: &mut String| *word = word.replace("{campaign}", &folder.to_string_lossy());
-    application.command.iter_mut().for_each(fill);
+    application.command.iter_mut().chain(&mut application.setup).for_each(fill);
     if !campaign.is_up {
         check_program(&application.command, &application.directory).map_err(refuse)?;
     }
@@ -80,9 +81,11 @@ fn check_call_faults(
     placement: &Placement<'_>,
 ) -> Result<(), String> {
     let Some(faults) = &application.call_faults else {
-        let is_idle = application.repeatable.is_some() || application.patience.is_some();
+        let is_idle = application.repeatable.is_some()
+            || application.patience.is_some()
+            || application.tests_min.is_some();
         return if is_idle {
-            Err("`repeatable` and `patience` apply only to `call-faults`".into())
+            Err("`repeatable`, `tests-min` and `patience` apply only to `call-faults`".into())
         } else {
             Ok(())
         };
@@ -93,17 +96,25 @@ fn check_call_faults(
     if has_drawn_faults(campaign) || !campaign.schedule.is_empty() || !campaign.scenarios.is_empty() {
         return Err("call-faults: other faults would hide their effects; remove `nemesis`, `scenarios` and `schedule`".into());
     }
-    for CallFault { action, caller, test, reply, nth, .. } in faults {
+    let mut servers = Vec::from_iter(placement.cluster().into_iter().flat_map(|cluster| cluster.systems()));
+    servers.push(LOCAL_HTTP);
+    for CallFault { action, caller, server, test, reply, nth, .. } in faults {
         let why = if caller != COMMAND && !application.worker.contains_key(caller) {
             format!("the caller `{caller}` is neither `{COMMAND}` nor a worker")
         } else if caller == COMMAND && *action == Action::KillCaller {
             "only a worker can be killed; name it with `caller`".into()
         } else if caller != COMMAND && test.is_some() {
             "only the command's calls belong to a test; remove `test`".into()
+        } else if let Some(server) = server
+            && !servers.contains(&server.as_str())
+        {
+            format!("there is no server `{server}`: remove `server`, or use `{}`", servers.join("` or `"))
+        } else if server.as_deref() == Some(LOCAL_HTTP) && action.stops_server() {
+            format!("`{}` cannot stop an HTTP service that the application has started itself", action.name())
         } else if reply.is_some() && action.is_at_request() {
             format!("`{}` happens at a request; remove `reply`", action.name())
         } else if *action == Action::Failover && !can_fail_over(placement.nodes.len(), placement.cluster()) {
-            "`failover` needs several nodes, and `cluster.leader`".into()
+            "`failover` needs several nodes of a single system, and `cluster.leader`".into()
         } else if *nth == 0 {
             "`nth` counts from 1".into()
         } else {

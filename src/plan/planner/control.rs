@@ -1,8 +1,7 @@
 //! Which faults the commands of `[cluster.control]` allow.
 
 use crate::plan::Testbed;
-use elenchus_core::fault::{ClockFault, CutMode};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{ClockFault, CutMode, Fault};
 use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::{ClusterDescription, Control};
 
@@ -30,7 +29,7 @@ pub(super) fn check_kind(cluster: &ClusterDescription, fault: &FaultKind) -> Res
 }
 
 /// Whether commands can inject this fault of a schedule.
-pub(super) fn check_fault(fault: &FaultSpec) -> Result<(), &'static str> {
+pub(super) fn check_fault(fault: &Fault) -> Result<(), &'static str> {
     match (fault.mode(), fault.mode()) {
         (Some(CutMode::Reset), _) => {
             Err("the `cut` command of an external cluster cannot reset connections: remove `mode`")

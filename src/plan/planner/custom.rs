@@ -7,7 +7,7 @@ use crate::settings::custom::WorkloadTable;
 use crate::settings::custom::{is_model_file, is_model_program};
 use crate::settings::{Campaign, Consistency};
 use elenchus_checkers::models::results::LINEARIZABLE_BANK;
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
 use elenchus_workloads::{AnyOption, FINAL_WAIT, OptionValues};
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
     let program = TestProgram::of(campaign)?;
     let generator = program.as_ref().filter(|program| program.parts.generator.is_some());
     check_operations(whole, generator)?;
-    if campaign.cluster.as_ref().is_none_or(|cluster| !cluster.client.offers(Extension::Custom)) {
+    if campaign.cluster.as_ref().is_none_or(|cluster| !cluster.client.offers(Capability::Custom)) {
         return Err(refuse(whole, "a custom workload needs `[cluster.client]` with `kind = \"exec\"`"));
     }
     let model = chosen_model(table, program.as_ref(), campaign)?;

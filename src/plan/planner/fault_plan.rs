@@ -48,7 +48,8 @@ impl FaultPlan {
         seed: Seed,
     ) -> Result<FaultPlan, Impossible> {
         let Placement { system, protocol, nodes, .. } = placement;
-        let (kinds, are_named) = faults::kinds(campaign, system, protocol, nodes.len())?;
+        let size = placement.cluster().map_or(nodes.len(), |cluster| cluster.size_of_largest_system(nodes));
+        let (kinds, are_named) = faults::kinds(campaign, system, protocol, size)?;
         let options = fault_settings::options(campaign, protocol, &kinds, nodes)?;
         let schedule = faults::written(campaign, system, protocol, nodes, load)?;
         let interval = interval(campaign)?;

@@ -8,7 +8,7 @@ use elenchus_core::quantity::Span;
 use elenchus_host::machines::check_pattern;
 use elenchus_nemeses::mix::Aim;
 use elenchus_nemeses::target::Reach;
-use elenchus_nemeses::{FaultKind, FaultName, FaultSettings, KindOptions, NemesisOptions};
+use elenchus_nemeses::{FaultKind, FaultSettings, KindOptions, NemesisOptions};
 use elenchus_reference::protocols::Protocol;
 use std::fmt::Display;
 use std::time::Duration;
@@ -55,15 +55,15 @@ fn settings(
     if table.command.as_ref().is_some_and(|command| command.heal.is_none()) {
         settings.max_duration.get_or_insert(ONE_SHOT);
     }
-    let is_by_command = *kind == FaultName::Clock && campaign.testbed() == plan::Testbed::External;
+    let is_by_command = *kind == FaultKind::Clock && campaign.testbed() == plan::Testbed::External;
     let possible = if is_by_command {
         super::control::CLOCK_MODES
-    } else if *kind == elenchus_nemeses::upgrade::kind() {
+    } else if *kind == FaultKind::Upgrade {
         &super::upgrade::modes(campaign)
     } else {
         kind.modes()
     };
-    if *kind == FaultName::Membership && campaign.cluster.is_none() && !settings.modes.is_empty() {
+    if *kind == FaultKind::Membership && campaign.cluster.is_none() && !settings.modes.is_empty() {
         return Err(("modes", SIMULATED_MEMBERSHIP.into()));
     }
     if table.place("modes").is_some() {
@@ -97,7 +97,7 @@ fn settings(
             format!("the fault needs {} nodes, but only one runs {}", kind.nodes_min(), role.name),
         ));
     }
-    let all = KindOptions::all_of(kind, smallest.map_or(nodes.len(), |role| role.nodes.len()));
+    let all = KindOptions::all(kind, smallest.map_or(nodes.len(), |role| role.nodes.len()));
     let knows_leaders = knows_leaders(campaign, protocol, &settings.roles);
     let chosen = match settings.listed() {
         // A command may well be harmful on several nodes at once.

@@ -10,13 +10,12 @@ use crate::plan::{Testbed, support};
 use crate::registry::{DESCRIBED, SystemEntry};
 use crate::settings::schedule::Written;
 use crate::settings::{Campaign, Faults, check_defined};
-use elenchus_core::fault::{Cut, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::disk::Strictness;
-use elenchus_nemeses::{Definition, FaultKind, FaultName, Place, Selection, TimedFault, byzantine};
+use elenchus_nemeses::{Definition, FaultKind, Place, Selection, TimedFault, byzantine};
 use elenchus_reference::protocols::Protocol;
 use elenchus_reference::replica::Reads;
 use elenchus_systems::described::description::ClusterDescription;
@@ -32,7 +31,7 @@ pub(super) fn strict_disk(campaign: &Campaign) -> Result<Strictness, Impossible>
     if testbed.can().virtual_time {
         return Err(impossible("strict-disk", "simulated nodes have no files"));
     }
-    testbed.method(&FaultName::Disk.into()).map(|_| strictness).map_err(|why| impossible("strict-disk", why))
+    testbed.method(&FaultKind::Disk).map(|_| strictness).map_err(|why| impossible("strict-disk", why))
 }
 
 /// The kinds of faults that a trial injects, and whether the user named all of them.
@@ -76,7 +75,7 @@ pub(super) fn kinds(
 
 /// Only the engine and the compose file show whether the data of a container can be changed, and the planner asks neither.
 fn must_be_named(campaign: &Campaign, fault: &FaultKind) -> bool {
-    let changes_files = Trait::NeedsDisk.is_of(fault.as_str()) || *fault == FaultName::Membership;
+    let changes_files = Trait::NeedsDisk.is_of(fault.as_str()) || *fault == FaultKind::Membership;
     changes_files && campaign.testbed().is_in_docker()
 }
 
@@ -125,7 +124,7 @@ pub(super) fn written(
 }
 
 /// The roles of a scheduled command fault that names none: those of its instances, or else those of its table.
-pub(super) fn command_roles(campaign: &Campaign, fault: &FaultSpec) -> Vec<String> {
+pub(super) fn command_roles(campaign: &Campaign, fault: &Fault) -> Vec<String> {
     let Ok(kind @ FaultKind::Command(_)) = fault.name().parse() else { return Vec::new() };
     let of_instances: Option<BTreeSet<&str>> = match fault.nodes() {
         Some(Target::Nodes(named)) => named.iter().map(NodeId::role).collect(),
@@ -156,7 +155,7 @@ pub(super) fn check_fault(
     campaign: &Campaign,
     system: &SystemEntry,
     protocol: &Protocol,
-    fault: &FaultSpec,
+    fault: &Fault,
     instances: &[NodeId],
 ) -> Result<(), String> {
     let kind = fault.name().parse()?;
@@ -208,7 +207,7 @@ pub(super) fn check_fault(
 
 /// Whether nodes can be killed; an error says why not.
 pub(super) fn check_kills(campaign: &Campaign, placement: &Placement<'_>) -> Result<(), String> {
-    check_kind(campaign, placement.system, placement.protocol, &FaultName::Kill.into())
+    check_kind(campaign, placement.system, placement.protocol, &FaultKind::Kill)
 }
 
 /// Whether this fault is possible on the campaign's cluster; an error says why not.
@@ -232,7 +231,7 @@ pub(super) fn check_kind(
         return Err(format!("the system `{name}` has no nodes, so `{fault}` is not possible"));
     }
     let leases = campaign.simulation.is_some_and(|simulation| simulation.reads == Reads::Lease);
-    if leases && *fault == FaultName::Clock {
+    if leases && *fault == FaultKind::Clock {
         return Err("lease reads assume that clocks run at the right speed, which `clock` violates".into());
     }
     let possible = match &campaign.cluster {
@@ -241,16 +240,16 @@ pub(super) fn check_kind(
         Some(description) if description.has_units() => {
             (definition.support)(Place::Units).map(drop).map_err(str::to_owned)
         }
-        Some(ClusterDescription { membership: None, .. }) if *fault == FaultName::Membership => {
+        Some(ClusterDescription { membership: None, .. }) if *fault == FaultKind::Membership => {
             Err("`cluster.membership` is missing".to_owned())
         }
-        Some(ClusterDescription { upgrade: None, .. }) if *fault == elenchus_nemeses::upgrade::kind() => {
+        Some(ClusterDescription { upgrade: None, .. }) if *fault == FaultKind::Upgrade => {
             Err("pass --upgrade-to, or add `[cluster.upgrade]`".to_owned())
         }
-        None if *fault == FaultName::Membership && !protocol.changes_members => {
+        None if *fault == FaultKind::Membership && !protocol.changes_members => {
             Err(format!("the protocol `{}` does not support membership changes", protocol.name))
         }
-        None if *fault == FaultName::Byzantine && !protocol.is_byzantine => {
+        None if *fault == FaultKind::Byzantine && !protocol.is_byzantine => {
             Err(byzantine::NO_LIARS.to_owned())
         }
         _ if isolation(campaign) == IsolationRequest::Proxy && !testbed.is_in_docker() => {
@@ -336,7 +335,7 @@ mod tests {
         let external = "[cluster]\nexternal = true\naddresses = { n1 = \"127.0.0.1:1\" }\nclient = { kind = \"etcd\" }\n";
         let plan = planned(&format!("{external}control = {{ kill = \"true\", start = \"true\" }}"))
             .expect("possible");
-        assert!(plan.requires_fault(FaultName::Kill));
+        assert!(plan.requires_fault(FaultKind::Kill));
     }
 
     #[test]
@@ -345,7 +344,7 @@ mod tests {
         let listed = plan.clone().with_drawn();
         assert_eq!(listed.drawn.as_ref(), Some(&plan.drawn_faults(false)));
         assert_eq!(listed.clone().with_drawn(), listed);
-        let reduced = TrialSpec { nemesis: vec![FaultName::Kill.into()], ..listed };
+        let reduced = TrialSpec { nemesis: vec![FaultKind::Kill], ..listed };
         let scheduled = reduced.drawn_faults(false);
         assert!(!scheduled.is_empty() && scheduled.iter().all(|fault| fault.fault.name() == "kill"));
     }
@@ -357,8 +356,7 @@ mod tests {
         old.as_object_mut().expect("an object").remove("nemesis-options").expect("new plans have it");
         let old: TrialSpec = serde_json::from_value(old).expect("old plans can be read");
         let scheduled = old.drawn_faults(false);
-        let legacy = elenchus_nemeses::plan::draw_legacy(&old.schedule_options(false));
-        assert_eq!(scheduled, legacy.into_iter().map(TimedFault::from).collect::<Vec<_>>());
+        assert_eq!(scheduled, old.drawing().legacy_options(&old.nemesis, old.scenarios_from()).draw_legacy());
         assert!(scheduled.iter().all(|fault| fault.fault.is_at_leaders()));
         assert_eq!(old.clone().with_drawn(), old, "it stays as it is");
     }

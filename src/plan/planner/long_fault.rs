@@ -6,9 +6,8 @@ use super::fault_plan::FaultPlan;
 use super::load::Load;
 use super::placement::Placement;
 use crate::plan::{ProgressSpec, drawn_time};
-use elenchus_core::fault::{Cut, Shape, Target};
-use elenchus_core::fault_spec::FaultSpec;
-use elenchus_nemeses::{FaultKind, FaultName, TimedFault};
+use elenchus_core::fault::{Cut, Fault, Shape, Target};
+use elenchus_nemeses::{FaultKind, TimedFault};
 use elenchus_reference::multi_raft;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ const OVERDUE: Duration = Duration::from_secs(3);
 /// It is chosen from the faults that the seed draws in so many intervals, so that it obeys `[nemesis.KIND]`.
 const INTERVALS: u32 = 200;
 /// The kinds during which a quorum must answer.
-const KINDS: [FaultName; 3] = [FaultName::Kill, FaultName::Pause, FaultName::Partition];
+const KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
 
 /// The faults of a plan that requires progress, the long one first. `None` if the plan has no suitable kind of fault or
 /// too little time. A swarm trial keeps what its seed chose, and a testbed the faults that it has drawn itself.
@@ -60,7 +59,7 @@ pub(super) fn faults(
         (faults.kinds.contains(kind) || has_only_scenarios && is_in_scenario())
             && longest.is_none_or(|longest| longest.0 >= lasts)
     };
-    let kinds = Vec::from_iter(KINDS.into_iter().map(FaultKind::from).filter(may_last));
+    let kinds = Vec::from_iter(KINDS.into_iter().filter(may_last));
     let tolerates = placement.tolerates(progress.tolerates).filter(|nodes| *nodes > 0)?;
     let mut candidates = faults.draw(placement, &kinds, faults.interval.0.saturating_mul(INTERVALS));
     candidates.retain(|timed| is_tolerated(placement, &timed.fault, tolerates));
@@ -74,7 +73,7 @@ pub(super) fn faults(
 }
 
 /// Whether a fault of [`KINDS`] leaves a quorum that is up and connected.
-fn is_tolerated(placement: &Placement<'_>, fault: &FaultSpec, tolerates: usize) -> bool {
+fn is_tolerated(placement: &Placement<'_>, fault: &Fault, tolerates: usize) -> bool {
     let has_one_leader = placement.protocol.name != multi_raft::PROTOCOL.name;
     let nodes = placement.nodes.len();
     let lost = match (fault.nodes(), fault.partition()) {

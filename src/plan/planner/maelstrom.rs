@@ -5,21 +5,21 @@ use crate::plan::Drawing;
 use crate::settings::Campaign;
 use crate::settings::maelstrom::{MaelstromSpec, Nemesis};
 use crate::settings::quantity::Span;
-use elenchus_core::fault::{Cut, CutMode, Fault, Link, PacketFault, Shape, Target};
+use elenchus_core::fault::{Cut, CutMode, Fault, FaultAction, Link, PacketFault, Shape, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
 use elenchus_core::sorting::OrderBy;
 use elenchus_nemeses::target::minority;
-use elenchus_nemeses::{FaultKind, FaultName, TimedFault, partition};
+use elenchus_nemeses::{FaultKind, TimedFault, partition};
 
 impl Nemesis {
     /// The kind of fault that it injects.
-    pub fn kind(self) -> FaultName {
+    pub fn kind(self) -> FaultKind {
         match self {
-            Nemesis::Partition => FaultName::Partition,
-            Nemesis::Kill => FaultName::Kill,
-            Nemesis::Pause => FaultName::Pause,
-            Nemesis::Loss | Nemesis::Duplicate | Nemesis::Reorder => FaultName::Packets,
+            Nemesis::Partition => FaultKind::Partition,
+            Nemesis::Kill => FaultKind::Kill,
+            Nemesis::Pause => FaultKind::Pause,
+            Nemesis::Loss | Nemesis::Duplicate | Nemesis::Reorder => FaultKind::Packets,
         }
     }
 }
@@ -53,7 +53,7 @@ fn draw(drawing: &Drawing<'_>, time_limit: Span, kind: &FaultKind, nemeses: &[Ne
     let longest = 2 * drawing.interval.0.as_millis() as u64;
     let end = time_limit.0.as_millis() as u64;
     // A node that is down from the start has no state to lose, and may never answer anything.
-    let first = if *kind == FaultName::Kill || *kind == FaultName::Pause { longest.min(end) / 2 } else { 0 };
+    let first = if *kind == FaultKind::Kill || *kind == FaultKind::Pause { longest.min(end) / 2 } else { 0 };
     let mut at = rng.between(first / 2, first);
     let mut faults = Vec::new();
     for nemesis in nemeses.iter().cycle() {
@@ -61,7 +61,7 @@ fn draw(drawing: &Drawing<'_>, time_limit: Span, kind: &FaultKind, nemeses: &[Ne
             break;
         }
         let lasts = rng.between(1, longest).min(end - at);
-        faults.push(TimedFault::new(at, lasts, fault(&mut rng, *nemesis, drawing.members.nodes).into()));
+        faults.push(TimedFault::new(at, lasts, fault(&mut rng, *nemesis, drawing.members.nodes)));
         at += lasts + rng.between(1, longest);
     }
     faults
@@ -70,15 +70,16 @@ fn draw(drawing: &Drawing<'_>, time_limit: Span, kind: &FaultKind, nemeses: &[Ne
 fn fault(rng: &mut Rng, nemesis: Nemesis, nodes: &[NodeId]) -> Fault {
     let count = nodes.len();
     let percent = rng.between(10, 50) as u8;
-    let packets = |trouble| Fault::Packets { nodes: Target::Nodes(nodes.to_vec()), trouble };
+    let packets =
+        |trouble| Fault::from(FaultAction::Packets { nodes: Target::Nodes(nodes.to_vec()), trouble });
     let third = (count - 1) / 3;
     let sizes = [rng.between(1, count as u64) as usize, 1, third, minority(count), count / 2 + 1, count];
     let mut order = nodes.to_vec();
     rng.shuffle(&mut order);
     let some = Target::Nodes(order[..(*rng.pick(&sizes)).max(1)].to_vec());
     match nemesis {
-        Nemesis::Kill => Fault::Kill { nodes: some },
-        Nemesis::Pause => Fault::Pause { nodes: some },
+        Nemesis::Kill => FaultAction::Kill { nodes: some }.into(),
+        Nemesis::Pause => FaultAction::Pause { nodes: some }.into(),
         Nemesis::Loss => packets(PacketFault::Loss { percent }),
         Nemesis::Duplicate => packets(PacketFault::Duplicate { percent }),
         Nemesis::Reorder => packets(PacketFault::Reorder { percent, ms: rng.between(20, 200) }),
@@ -91,7 +92,7 @@ fn fault(rng: &mut Rng, nemesis: Nemesis, nodes: &[NodeId]) -> Fault {
                 few.iter().flat_map(|one| rest.iter().flat_map(move |other| [(one, other), (other, one)]));
             let links = pairs.map(|(from, to)| Link { from: from.clone(), to: to.clone() }).collect();
             let shape = if few.len() == 1 { Shape::One } else { Shape::Halves };
-            Fault::Partition { shape, cut: Cut::Links(links), manner: CutMode::Drop }
+            FaultAction::Partition { shape, cut: Cut::Links(links), manner: CutMode::Drop }.into()
         }
     }
 }

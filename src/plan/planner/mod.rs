@@ -139,7 +139,7 @@ impl TrialSpec {
             cluster::check_proxied(&plan)?;
             workload::capable(registry, &plan)?;
         }
-        Ok(long_trial::fit_to_workload(registry, campaign, plan))
+        Ok(long_trial::fit_to_workload(registry, campaign, plan).with_steps())
     }
 }
 
@@ -176,6 +176,7 @@ fn assemble(
         workload: load.workload.name.into(),
         custom_workload: load.custom,
         application: load.application,
+        steps: Vec::new(),
         consistency: load.consistency,
         values: load.options.values,
         transactions: load.options.transactions,
@@ -256,9 +257,8 @@ fn name(campaign: &Campaign, workload: &str) -> Result<String, Impossible> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::support;
     use elenchus_core::host::IsolationRequest;
-    use elenchus_nemeses::FaultName;
+    use elenchus_nemeses::FaultKind;
     use elenchus_systems::described::description::ClusterDescription;
     use std::time::Duration;
 
@@ -352,14 +352,19 @@ mod tests {
         );
     }
 
+    /// The kinds that need no further settings.
+    fn plain_kinds() -> impl Iterator<Item = FaultKind> {
+        FaultKind::builtin().take_while(|kind| *kind != FaultKind::Connections)
+    }
+
     #[test]
     fn faults_that_the_table_excludes_are_refused_with_the_reason() {
         let example = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/hosts/etcd.toml");
         let (on_hosts, _) = Campaign::read(&example).expect("an example");
         let mut denied = 0;
         for campaign in [Campaign::default(), on_hosts] {
-            for fault in FaultName::ALL {
-                let Err(why) = campaign.testbed().method(&fault.into()) else { continue };
+            for fault in plain_kinds() {
+                let Err(why) = campaign.testbed().method(&fault) else { continue };
                 let campaign = Campaign { nemesis: fault.as_str().parse().ok(), ..campaign.clone() };
                 let refused =
                     CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it is denied");
@@ -381,9 +386,10 @@ mod tests {
             let campaign = Campaign { nemesis: nemesis.parse().ok(), ..units.clone() };
             CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
-        for fault in FaultName::ALL {
-            match support::of_units(fault) {
-                Ok(()) => assert!(plan(fault.as_str()).is_ok(), "{fault}"),
+        let on_units = |fault: &FaultKind| (fault.definition().support)(elenchus_nemeses::Place::Units);
+        for fault in plain_kinds() {
+            match on_units(&fault) {
+                Ok(_) => assert!(plan(fault.as_str()).is_ok(), "{fault}"),
                 Err(why) => {
                     let refused = plan(fault.as_str()).expect_err("it is denied");
                     assert!(refused.key == "nemesis" && refused.what.contains(why), "{refused}");
@@ -391,10 +397,10 @@ mod tests {
             }
         }
         let all = plan("all").expect("what can be had");
-        for fault in FaultName::ALL.into_iter().filter(|fault| support::of_units(*fault).is_err()) {
-            assert!(!all.trials[0].has_fault(fault), "{fault}");
+        for fault in plain_kinds().filter(|fault| on_units(fault).is_err()) {
+            assert!(!all.trials[0].has_fault(fault.clone()), "{fault}");
         }
-        assert!(all.trials[0].nemesis.contains(&FaultName::Clock.into()));
+        assert!(all.trials[0].nemesis.contains(&FaultKind::Clock));
         assert!(all.trials[0].cluster.as_ref().is_some_and(ClusterDescription::is_unwiped));
     }
 
@@ -406,8 +412,8 @@ mod tests {
             CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
         let all = plan("all").expect("what can be had");
-        assert!(all.trials[0].nemesis.contains(&FaultName::Packets.into()));
-        assert!(!all.trials[0].nemesis.contains(&FaultName::Power.into()));
+        assert!(all.trials[0].nemesis.contains(&FaultKind::Packets));
+        assert!(!all.trials[0].nemesis.contains(&FaultKind::Power));
         assert_eq!(plan("kill,power").expect_err("it takes mounts").key, "nemesis");
         for (trouble, can) in [
             ("delay = \"9ms\"", true),

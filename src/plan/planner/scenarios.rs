@@ -8,14 +8,13 @@ use crate::files::logs::Pattern;
 use crate::plan::{Drawing, drawn_time};
 use crate::settings::scenario::{BUILTIN, LIBRARY, ScenarioTable};
 use crate::settings::{Campaign, schedule};
-use elenchus_core::fault::Target;
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
 use elenchus_nemeses::scenario::{
     Awaited, FaultTemplate, PLACEHOLDERS, Scenario, ScenarioPlan, Step, Targets,
 };
-use elenchus_nemeses::{FaultKind, FaultName, NemesisOptions};
+use elenchus_nemeses::{FaultKind, NemesisOptions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -150,7 +149,7 @@ impl Cluster<'_> {
         instances.into_iter().filter_map(on).collect()
     }
 
-    fn check_fault(&self, template: &FaultSpec) -> Result<(), String> {
+    fn check_fault(&self, template: &Fault) -> Result<(), String> {
         let nodes = &self.placement.nodes;
         let instances = self.placement.members().instances();
         let fault = Targets::example(nodes).bind(template);
@@ -170,7 +169,7 @@ impl Cluster<'_> {
         // that of a slow node.
         let is_free = |kind: &FaultKind| {
             let settings = self.options.of(kind);
-            *kind != FaultName::Packets && settings.max_duration.or(settings.max_skew).is_none()
+            *kind != FaultKind::Packets && settings.max_duration.or(settings.max_skew).is_none()
         };
         let time = self.load.time_limit.0;
         let drawn = if self.kinds.iter().any(|kind| *kind != FaultKind::Scenarios && is_free(kind)) {
@@ -181,7 +180,7 @@ impl Cluster<'_> {
                 kind.nodes_min() <= nodes.len()
                     && faults::check_kind(self.campaign, system, protocol, kind).is_ok()
             };
-            let usual = [FaultName::Partition, FaultName::Kill, FaultName::Pause].map(FaultKind::from);
+            let usual = [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause];
             let kinds: Vec<FaultKind> = usual.into_iter().filter(is_possible).collect();
             let options =
                 fault_settings::options(self.campaign, protocol, &kinds, nodes).map_err(|why| why.what)?;

@@ -6,7 +6,7 @@ use super::{Impossible, impossible};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Faults};
 use elenchus_core::random::Seed;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_reference::protocols;
 use elenchus_reference::replica::Reads;
 use elenchus_reference::sim::{Priorities, Simulation};
@@ -25,7 +25,7 @@ pub(super) fn varied(asked: &Campaign, seed: Seed) -> Result<Campaign, Impossibl
     }
     let seed = seed.stream("vary");
     let mut simulation = Simulation::drawn(seed.stream("universe"));
-    if matches!(&asked.nemesis, Some(Faults::Named(named)) if named.contains(&FaultName::Clock.into())) {
+    if matches!(&asked.nemesis, Some(Faults::Named(named)) if named.contains(&FaultKind::Clock)) {
         // Reads by lease assume correct clocks.
         simulation.reads = Reads::ReadIndex;
     }

@@ -2,12 +2,12 @@
 
 use super::{Impossible, custom, impossible, protocol};
 use crate::plan::TrialSpec;
-use crate::registry::{Registry, extensions};
+use crate::registry::Registry;
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_checkers::transactions::Order;
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_reference::protocols::Protocol;
 use elenchus_systems::exec::capabilities::requests_of;
 use elenchus_systems::sql::usage::Route;
@@ -59,7 +59,7 @@ pub(super) fn final_limit(workload: &WorkloadInfo, options: &OptionValues) -> Sp
 
 /// The guarantee to check, if the workload can check it.
 pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
-    let route = campaign.cluster.as_ref().map(|cluster| cluster.client.sql_usage().route);
+    let route = campaign.cluster.as_ref().map(|cluster| cluster.client.sql_route());
     let consistency = match campaign.consistency.as_ref() {
         asked if route == Some(Route::ReplicaReads) => &on_replicas(asked, workload)?,
         Some(asked) => asked,
@@ -135,12 +135,12 @@ pub(super) fn options(
 
 /// Refuses a workload if the clients of the system do not support its requests.
 pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
-    let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Custom));
+    let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Capability::Custom));
     let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
     let is_maelstroms =
         registry.workload_info(&plan.workload).is_some_and(|workload| workload.maelstrom.is_some());
     // A campaign without a name is named after its workload, so the name alone does not show that this is Kafka.
-    let has_topics = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Topics));
+    let has_topics = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Capability::Topics));
     if is_maelstroms && plan.workload == "kafka" && plan.system_name() == "kafka" && has_topics {
         return Err(impossible(
             "workload",
@@ -155,10 +155,9 @@ pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impos
     }
     let offered = registry.capabilities(plan);
     let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
-    let mut offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
-    offered.extend(extensions(plan).iter().map(|one| one.name()));
-    let extension = registry.workload_info(&plan.workload).and_then(|workload| workload.extension);
-    let needed = needed.iter().map(|need| need.name()).chain(extension.map(|need| need.name()));
+    let offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
+    let declared = registry.workload_info(&plan.workload).and_then(|workload| workload.capability);
+    let needed = needed.iter().map(|need| need.name()).chain(declared.map(|need| need.name()));
     let lacking: Vec<&str> = needed.filter(|need| !offered.contains(need)).collect();
     if lacking.is_empty() {
         return Ok(());

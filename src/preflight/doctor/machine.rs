@@ -3,7 +3,7 @@
 use super::Finding;
 use crate::plan::Testbed;
 use crate::run::finding::SEE_THE_ERROR;
-use elenchus_host::kubernetes::DELETE_POD;
+
 use elenchus_nemeses::FaultKind;
 
 pub(super) const LIBFAKETIME: &str = "libfaketime";
@@ -34,7 +34,7 @@ pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
         }
     };
     // `delete-pod` says nothing about a machine.
-    let is_relevant = |fault: &FaultKind| fault.definition().is_on_machines && fault.as_str() != DELETE_POD;
+    let is_relevant = |fault: &FaultKind| fault.definition().is_on_machines && *fault != FaultKind::DeletePod;
     FaultKind::builtin().filter(is_relevant).map(finding).collect()
 }
 

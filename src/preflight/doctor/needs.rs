@@ -9,7 +9,7 @@ use crate::settings::Campaign;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::vdso;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::Content;
 use elenchus_systems::described::description::{ClusterDescription, Ready, RoleDescription, Secret};
 use std::collections::BTreeSet;
@@ -179,11 +179,11 @@ fn clock_of(section: &RoleDescription, folder: &Path) -> Option<Finding> {
 
 /// Corrects the machine's result for the fault `membership`, which needs commands from the campaign.
 pub fn membership(description: &ClusterDescription, findings: &mut [Finding]) {
-    let what = format!("fault {}", FaultName::Membership);
+    let what = format!("fault {}", FaultKind::Membership);
     let finding = findings.iter_mut().find(|finding| finding.what == what && finding.ok);
     if let (Some(finding), None) = (finding, &description.membership) {
         let lost =
-            format!("`{}` is excluded from `all`, and is an error if requested", FaultName::Membership);
+            format!("`{}` is excluded from `all`, and is an error if requested", FaultKind::Membership);
         let remedy = "add the commands to `[cluster.membership]` (docs/reference/nodes.md#membership)";
         *finding = Finding::no(what, "the campaign has no `cluster.membership`", lost, remedy);
     }

@@ -8,7 +8,7 @@ use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::containers::Containers;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Image, Project};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::command::UserCommand;
 use elenchus_systems::described::description::{ClusterDescription, RoleNodes, check_image_name};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,7 +76,7 @@ impl Images {
     }
 
     /// The role whose image has the server's program.
-    pub fn main_role(&self) -> Option<&str> {
+    pub(crate) fn main_role(&self) -> Option<&str> {
         self.by_role[0].0.as_deref()
     }
 
@@ -189,8 +189,8 @@ impl Images {
             programs.extend(matches!(fault.inject, UserCommand::Shell(_)).then(shell).into_iter().flatten());
             needs.extend(programs.into_iter().map(|program| (program, all.clone(), Some(name.as_str()))));
         }
-        if trial.has_fault(FaultName::Membership) {
-            let name = FaultName::Membership.as_str();
+        if trial.has_fault(FaultKind::Membership) {
+            let name = FaultKind::Membership.as_str();
             let programs = containers.fault_programs.get(name).cloned().unwrap_or_default();
             needs.extend(
                 shell().into_iter().chain(programs).map(|program| (program, all.clone(), Some(name))),

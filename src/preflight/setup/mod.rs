@@ -1,6 +1,7 @@
 //! From a file, a known system and flags to a campaign that names the installed program.
 
 mod images;
+mod members;
 mod self_test;
 mod site;
 pub(crate) mod status;
@@ -21,6 +22,7 @@ use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use crate::settings::{Campaign, Impossible, Merged, Vary, workloads};
 use images::Images;
+use members::Members;
 use site::{Lookup, Site};
 use std::cell::OnceCell;
 use std::path::Path;
@@ -46,6 +48,8 @@ pub(crate) struct Setup<'a> {
     images: Option<Images>,
     /// The server's program, if it was found.
     binary: Option<String>,
+    /// What was found instead if there are several known systems.
+    members: Members,
     /// Why the server's program cannot be used.
     problem: Option<Finding>,
     /// What the server's version command prints. It may have to start a JVM.
@@ -80,12 +84,13 @@ impl<'a> Setup<'a> {
         if let Some((system, compose)) = source.unplaced(selection) {
             source.set_layout(&layout::of_system(&compose, system).map_err(|why| why.to_string())?);
         }
+        let members = Members::find(registry, &mut source)?;
         let mut merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
         if let Some(application) = composed_application(&merged.campaign)? {
             source.set_application(application);
             merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
         }
-        let (site, images, binary, problem) = Default::default();
+        let (site, images, binary) = Default::default();
         let mut setup = Setup {
             registry,
             file,
@@ -96,17 +101,18 @@ impl<'a> Setup<'a> {
             site,
             images,
             binary,
-            problem,
+            problem: members.problem.clone(),
+            members,
             version: OnceCell::new(),
         };
         let about = setup.campaign().about.clone().unwrap_or_default();
-        let names_other_binary = selection.binary.is_some() || setup.has_unused_new_binary();
-        if names_other_binary && about.program.is_empty() && about.runs.is_some() {
-            return Err("a reduced campaign names its programs by their paths, so no flag can replace them; build the \
+        let lacks_program = selection.binary.is_some() && about.program.is_empty();
+        if (lacks_program || setup.has_unused_new_binary()) && about.runs.is_some() {
+            return Err("this reduced campaign names that program only by its path, so no flag can replace it; build the \
                         new version at the same path, or change every occurrence of that path in the file"
                 .into());
         }
-        if selection.binary.is_some() && about.program.is_empty() {
+        if lacks_program {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }
         if about.program.is_empty() && setup.has_unused_new_binary() {
@@ -266,7 +272,7 @@ impl<'a> Setup<'a> {
                         "--binary takes the path of the server's executable, or of a directory that has it"
                             .to_owned()
                     }
-                    None => about.remedy() + "; or pass its path with --binary",
+                    None => about.remedy() + OR_BINARY,
                 };
                 self.problem = Some(Finding::missing(SERVER, why, remedy));
             }
@@ -344,7 +350,7 @@ impl<'a> Setup<'a> {
     }
 
     /// A trial of the same campaign with other flags. No file is read again, and only an engine is asked.
-    pub fn replan(&self, flags: &Campaign, selection: &Selection) -> Result<TrialSpec, String> {
+    pub(crate) fn replan(&self, flags: &Campaign, selection: &Selection) -> Result<TrialSpec, String> {
         let mut campaign =
             self.source.merge(selection, flags, self.binary()).map_err(|e| e.to_string())?.campaign;
         if let Some((cluster, found)) = campaign.cluster.as_mut().zip(self.campaign().cluster.as_ref()) {
@@ -383,7 +389,7 @@ impl<'a> Setup<'a> {
     }
 
     /// An error if the server's program is missing.
-    pub fn check_server(&self) -> Result<(), String> {
+    pub(crate) fn check_server(&self) -> Result<(), String> {
         match &self.problem {
             None => Ok(()),
             Some(Finding { why, remedy, .. }) if remedy.is_empty() => Err(why.clone()),
@@ -392,7 +398,7 @@ impl<'a> Setup<'a> {
     }
 
     /// The plan of trials that are about to run: their programs are installed, and the version is known.
-    pub fn runnable_plan(&self, seed: u64) -> Result<CampaignPlan, String> {
+    pub(crate) fn runnable_plan(&self, seed: u64) -> Result<CampaignPlan, String> {
         self.check_server()?;
         let mut plan = self.plan(seed)?;
         self.check_programs(&plan.trials[0])?;
@@ -407,14 +413,14 @@ impl<'a> Setup<'a> {
     }
 
     /// An error if a program other than the server's is missing, or the client's self-test fails.
-    pub fn check_programs(&self, trial: &TrialSpec) -> Result<(), String> {
+    pub(crate) fn check_programs(&self, trial: &TrialSpec) -> Result<(), String> {
         self.find_programs(trial)?;
         let failed = self_test(trial).filter(|finding| !finding.ok);
         failed.map_or(Ok(()), |failed| Err(format!("{} failed: {}", failed.what, failed.why)))
     }
 
     /// Whether the images have the programs that a trial runs in them, and the engine allows its faults.
-    pub fn examine_containers(&self, trial: &TrialSpec) -> Vec<Finding> {
+    pub(crate) fn examine_containers(&self, trial: &TrialSpec) -> Vec<Finding> {
         if self.problem.is_some() || self.reach == Reach::ThisMachine {
             return Vec::new();
         }
@@ -465,6 +471,9 @@ impl<'a> Setup<'a> {
 
     /// What the server's version command prints.
     pub fn version(&self) -> Option<String> {
+        if !self.members.versions.is_empty() {
+            return Some(self.members.versions.join("; "));
+        }
         let command = &self.campaign().about.as_ref()?.version;
         if self.problem.is_some() || command.is_empty() {
             return None;
@@ -478,7 +487,10 @@ impl<'a> Setup<'a> {
     }
 
     /// A note if the server is newer than all versions that the campaign was run against.
-    pub fn version_note(&self) -> Option<String> {
+    pub(crate) fn version_note(&self) -> Option<String> {
+        if !self.members.versions.is_empty() {
+            return (!self.members.notes.is_empty()).then(|| self.members.notes.join("; "));
+        }
         let tested = &self.campaign().about.as_ref()?.tested;
         let note = format!(
             "this server is newer than those tested ({}), and gets the newest settings",
@@ -519,3 +531,4 @@ fn in_release(directory: &str, programs: &[String]) -> Vec<String> {
 }
 
 const SERVER: &str = "the server";
+const OR_BINARY: &str = "; or pass its path with --binary";

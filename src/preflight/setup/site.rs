@@ -5,19 +5,20 @@
 use crate::plan::TrialSpec;
 use crate::plan::hosts::accesses;
 use elenchus_core::process::NodeId;
+use elenchus_host::bounded::{self, Buffer, Streams};
 use elenchus_host::shell::quoted;
 use elenchus_host::ssh::client::{Purpose, SshHost};
 use futures_util::future::join_all;
-use std::io::{Read, Seek};
+use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::runtime::Runtime;
 
 /// The time limit of a login and of each command. A JVM on a busy machine needs seconds.
 pub(super) const ANSWER_MAX: Duration = Duration::from_secs(20);
 /// The most bytes of a local answer that are read.
-const OUTPUT_MAX: u64 = 1 << 16;
+const OUTPUT_MAX: usize = 1 << 16;
 /// The most characters of a version that are kept.
 const VERSION_MAX: usize = 200;
 
@@ -190,21 +191,14 @@ fn numbers(path: &str) -> Vec<u64> {
     path.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
 }
 
-/// Runs a command without a thread or a signal handler, because `client check` forks afterwards.
-pub(super) fn run_here(command: &str, time_max: Duration) -> std::io::Result<String> {
-    let mut output = tempfile::tempfile()?;
+/// Runs a command, and returns what it printed before it ended or reached a limit.
+pub(super) fn run_here(command: &str, time_max: Duration) -> io::Result<String> {
     let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", command]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(Stdio::null());
-    let (mut child, began) = (shell.process_group(0).spawn()?, Instant::now());
-    while child.try_wait()?.is_none() {
-        if began.elapsed() > time_max {
-            let group = nix::unistd::Pid::from_raw(child.id() as i32);
-            nix::sys::signal::killpg(group, nix::sys::signal::Signal::SIGKILL)?;
-        }
-        std::thread::sleep(Duration::from_millis(2));
+    shell.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut output = Buffer::head(OUTPUT_MAX);
+    let streams = Streams { input: &mut io::empty(), outputs: [&mut output, &mut io::sink()] };
+    match bounded::wait(shell.process_group(0).spawn()?, streams, time_max, None) {
+        Err(error) if !matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WriteZero) => Err(error),
+        _ => Ok(output.into_text()),
     }
-    let mut bytes = Vec::new();
-    output.rewind()?;
-    output.take(OUTPUT_MAX).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

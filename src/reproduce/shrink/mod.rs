@@ -23,7 +23,7 @@
 
 mod causality;
 mod coarse;
-pub mod ddmin;
+pub(crate) mod ddmin;
 mod diagram;
 mod from_trial;
 pub(crate) mod live;
@@ -37,8 +37,10 @@ mod redraw;
 mod sample;
 mod trials;
 
-pub use from_trial::script_of_trial;
-pub use operation::draw;
-pub use output::{check_output, write};
-pub use passes::{Pass, Shrinker, Size};
-pub use trials::{Reproduction, ScriptedRun, Trials, seen_at};
+pub(crate) use from_trial::script_of_trial;
+pub(crate) use operation::draw;
+pub(crate) use output::{check_output, write};
+pub(crate) use passes::Shrinker;
+pub use passes::Size;
+pub(crate) use trials::seen_at;
+pub use trials::{Reproduction, ScriptedRun, Trials};

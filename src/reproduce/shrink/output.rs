@@ -12,7 +12,7 @@ use crate::plan::{TrialSpec, message_faults};
 use crate::registry::Registry;
 use crate::run::TestbedChoice;
 use crate::store::remove::{self, Part};
-use elenchus_core::fault::{Cut, Fault, Target};
+use elenchus_core::fault::{Cut, Fault, FaultAction, Target};
 use elenchus_core::fault_log;
 use elenchus_core::format::jsonl;
 use elenchus_core::history::History;
@@ -152,7 +152,7 @@ fn fault_events(history: &History) -> Vec<(Time, NodeId, String)> {
 
 /// For each node that a fault affects, a sentence for its injection and one for its healing.
 fn sentences(fault: &Fault) -> Vec<(NodeId, String, String)> {
-    if let Fault::Partition { cut: Cut::Links(links), .. } = fault {
+    if let FaultAction::Partition { cut: Cut::Links(links), .. } = &fault.action {
         let mut senders: Vec<&NodeId> = links.iter().map(|link| &link.from).collect();
         senders.sort();
         senders.dedup();
@@ -167,20 +167,22 @@ fn sentences(fault: &Fault) -> Vec<(NodeId, String, String)> {
         return senders.into_iter().map(link).collect();
     }
     let Some(Target::Nodes(nodes)) = fault.nodes() else { return Vec::new() };
-    let (injected, healed) = match fault {
-        Fault::Kill { .. } => ("is killed", "is restarted"),
-        Fault::Pause { .. } => ("is paused", "continues"),
-        Fault::Clock { .. } => ("has its clock skewed", "has a correct clock again"),
-        Fault::Packets { .. } => ("has an unreliable network", "has a reliable network again"),
-        Fault::Power { .. } => ("loses power and all unsynced data", "is restarted"),
-        Fault::Disk { .. } => ("has a faulty disk", "has a working disk again"),
-        Fault::Damage { .. } => ("is killed, and its files are damaged", "is restarted"),
-        Fault::Resources { .. } => ("runs short of resources", "has enough resources again"),
-        Fault::Membership { .. } => ("is removed from the cluster", "rejoins the cluster"),
-        Fault::Byzantine { lie, .. } => {
+    let (injected, healed) = match &fault.action {
+        FaultAction::Kill { .. } => ("is killed", "is restarted"),
+        FaultAction::Pause { .. } => ("is paused", "continues"),
+        FaultAction::Clock { .. } => ("has its clock skewed", "has a correct clock again"),
+        FaultAction::Packets { .. } => ("has an unreliable network", "has a reliable network again"),
+        FaultAction::Power { .. } => ("loses power and all unsynced data", "is restarted"),
+        FaultAction::Disk { .. } => ("has a faulty disk", "has a working disk again"),
+        FaultAction::Damage { .. } => ("is killed, and its files are damaged", "is restarted"),
+        FaultAction::Resources { .. } => ("runs short of resources", "has enough resources again"),
+        FaultAction::Membership { .. } => ("is removed from the cluster", "rejoins the cluster"),
+        FaultAction::Byzantine { lie, .. } => {
             (elenchus_nemeses::byzantine::describe(*lie), "follows the protocol again")
         }
-        Fault::Partition { .. } => ("is cut off", "is reachable again"),
+        FaultAction::Partition { .. } => ("is cut off", "is reachable again"),
+        // Simulated trials have no other faults.
+        _ => return Vec::new(),
     };
     let node = |node: &NodeId| (node.clone(), format!("{node} {injected}."), format!("{node} {healed}."));
     nodes.iter().map(node).collect()

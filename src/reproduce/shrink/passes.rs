@@ -10,10 +10,10 @@ use super::trials::{Reproduction, Trials};
 use super::{coarse, random_search};
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
-use elenchus_core::fault::{Cut, Fault, Target};
+use elenchus_core::fault::{Cut, Fault, FaultAction, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_reference::sim::{Latency, MessageFault, NetworkConditions, Simulation};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
@@ -474,7 +474,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
 /// The fewest nodes of a smaller script. With liars all stay: fewer nodes tolerate fewer of them, so that the
 /// violation would no longer show a bug.
 pub(super) fn nodes_min(plan: &TrialSpec) -> usize {
-    if plan.has_fault(FaultName::Byzantine) { plan.nodes.len() } else { plan.nodes_min() }
+    if plan.has_fault(FaultKind::Byzantine) { plan.nodes.len() } else { plan.nodes_min() }
 }
 
 /// For each set of three nodes, the nodes to leave out.
@@ -550,7 +550,7 @@ pub(super) fn without(plan: &TrialSpec, gone: &NodeId) -> TrialSpec {
 
 /// Takes a node out of a fault's targets. Returns whether any target is left.
 fn remove_target(fault: &mut Fault, gone: &NodeId) -> bool {
-    if let Fault::Partition { cut, .. } = fault {
+    if let FaultAction::Partition { cut, .. } = &mut fault.action {
         let Cut::Links(links) = cut else { return true };
         links.retain(|link| link.from != *gone && link.to != *gone);
         return !links.is_empty();

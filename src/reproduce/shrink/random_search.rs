@@ -9,7 +9,7 @@ use super::trials::Reproduction;
 use crate::plan::TrialSpec;
 use crate::plan::script::{ScriptedFault, ScriptedOperation};
 use elenchus_checkers::consensus;
-use elenchus_core::fault::{Cut, Fault, Target};
+use elenchus_core::fault::{Cut, Fault, FaultAction, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_workloads::properties::Data;
@@ -79,7 +79,7 @@ fn draw_faults(all: &[ScriptedFault], nodes: &[NodeId], max: usize, rng: &mut Rn
     // Two faults of the same kind may together exceed what the system tolerates, such as two drifts or two
     // minorities.
     let mut kinds = BTreeSet::new();
-    drawn.retain(|scripted| kinds.len() < count && kinds.insert(scripted.fault.name()));
+    drawn.retain(|scripted| kinds.len() < count && kinds.insert(scripted.fault.name().to_owned()));
     for scripted in &mut drawn {
         let mut others = nodes.to_vec();
         rng.shuffle(&mut others);
@@ -166,7 +166,7 @@ fn rename(fault: &mut Fault, nodes: &[NodeId], others: &[NodeId]) {
             node.clone_from(&others[place]);
         }
     };
-    if let Fault::Partition { cut: Cut::Links(links), .. } = fault {
+    if let FaultAction::Partition { cut: Cut::Links(links), .. } = &mut fault.action {
         for link in links {
             renamed(&mut link.from);
             renamed(&mut link.to);
@@ -255,7 +255,7 @@ mod tests {
         let mut killed = BTreeSet::new();
         for draw in draws(&plan) {
             for scripted in &draw.script.as_ref().unwrap().faults {
-                if let Fault::Kill { nodes: Target::Nodes(nodes) } = &scripted.fault {
+                if let FaultAction::Kill { nodes: Target::Nodes(nodes) } = &scripted.fault.action {
                     assert_eq!(nodes.len(), 1);
                     killed.extend(nodes.clone());
                 }

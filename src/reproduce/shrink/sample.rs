@@ -5,7 +5,7 @@ use crate::plan::script::{Script, ScriptedFault, ScriptedOperation, ViolationKin
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use crate::settings::{Campaign, Faults};
-use elenchus_core::fault::{Cut, CutMode, Fault, FaultId, Link, Shape, Target};
+use elenchus_core::fault::{Cut, CutMode, Fault, FaultAction, FaultId, Link, Shape, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 
@@ -17,13 +17,20 @@ pub fn plan(checker: &str) -> TrialSpec {
     let campaign = Campaign { sim: true, seed: Some(5), nemesis: Some(Faults::All), ..Campaign::default() };
     let mut plan = CampaignPlan::of(&Registry::builtin(), &campaign, 0, None).unwrap().trials.remove(0);
     let node = |number: usize| NodeId::new(&format!("n{number}"));
-    let cut = |from, to| Fault::Partition {
-        shape: Shape::OneWay,
-        cut: Cut::Links(vec![Link { from: node(from), to: node(to) }]),
-        manner: CutMode::Drop,
+    let cut = |from, to| {
+        Fault::from(FaultAction::Partition {
+            shape: Shape::OneWay,
+            cut: Cut::Links(vec![Link { from: node(from), to: node(to) }]),
+            manner: CutMode::Drop,
+        })
     };
     let at = |number| Target::Nodes(vec![node(number)]);
-    let faults = [cut(1, 2), Fault::Kill { nodes: at(3) }, cut(4, 5), Fault::Pause { nodes: at(1) }];
+    let faults = [
+        cut(1, 2),
+        Fault::from(FaultAction::Kill { nodes: at(3) }),
+        cut(4, 5),
+        Fault::from(FaultAction::Pause { nodes: at(1) }),
+    ];
     let faults = faults.into_iter().zip(0..).map(|(fault, number)| ScriptedFault {
         id: FaultId(number),
         at_ns: (u64::from(number) * 3_000 + 1_000) * MS,

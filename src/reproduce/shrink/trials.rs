@@ -172,7 +172,7 @@ impl<'a> Trials<'a> {
     }
 
     /// The same with each of so many seeds: all plans with one seed, then all with the next.
-    pub fn first_with_seeds(
+    pub(crate) fn first_with_seeds(
         &self,
         plans: &[TrialSpec],
         seeds: u64,
@@ -182,7 +182,10 @@ impl<'a> Trials<'a> {
     }
 
     /// The same with each plan's own seed only.
-    pub fn first_with_own_seed(&self, plans: &[TrialSpec]) -> Option<(usize, TrialSpec, Reproduction)> {
+    pub(crate) fn first_with_own_seed(
+        &self,
+        plans: &[TrialSpec],
+    ) -> Option<(usize, TrialSpec, Reproduction)> {
         let own =
             |(number, plan): (usize, &TrialSpec)| (number, plan.script.as_ref().map_or(0, |s| s.variant));
         self.first_of(plans, &plans.iter().enumerate().map(own).collect::<Vec<_>>(), self.attempt_deadline())

@@ -113,8 +113,7 @@ type Recorded = Operation<Vec<Step>, Answers>;
 impl Trial<'_> {
     /// The position of a process's node. For clients that follow the primary, 0 stands for that.
     pub fn node(&self, process: u32) -> usize {
-        let is_fixed =
-            self.plan.cluster.as_ref().is_none_or(|cluster| cluster.client.sql_usage().route.is_node());
+        let is_fixed = self.plan.cluster.as_ref().is_none_or(|cluster| cluster.client.sql_route().is_node());
         let nodes = if is_fixed { self.plan.client_nodes().len() } else { 1 };
         (process % self.plan.concurrency.max(1)) as usize % nodes.max(1)
     }

@@ -48,13 +48,13 @@ impl Outcome {
     }
 
     /// Whether the results that the script lists are the same in both.
-    pub fn shows_the_same(&self, other: &Outcome) -> bool {
+    pub(crate) fn shows_the_same(&self, other: &Outcome) -> bool {
         self.shown == other.shown
     }
 
     /// Whether the final tables may hold copies of generated numbers. Sequences are not transactional, so those differ
     /// between correct runs.
-    pub fn may_copy_sequences(&self, script: &Script) -> bool {
+    pub(crate) fn may_copy_sequences(&self, script: &Script) -> bool {
         let names = script.names();
         let has = |words: &str| words.split(' ').any(|word| names.contains(word));
         has("currval lastval last_insert_id")
@@ -62,7 +62,7 @@ impl Outcome {
     }
 
     /// Whether nothing but the final tables differs.
-    pub fn has_the_same_answers(&self, other: &Outcome) -> bool {
+    pub(crate) fn has_the_same_answers(&self, other: &Outcome) -> bool {
         self.shown == other.shown && self.counts == other.counts
     }
 

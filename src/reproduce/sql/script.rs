@@ -195,7 +195,7 @@ impl Script {
     }
 
     /// Replaces the level in each `ISOLATION LEVEL …` of the sessions; `false` if there is none.
-    pub fn set_isolation(&mut self, level: &str) -> bool {
+    pub(crate) fn set_isolation(&mut self, level: &str) -> bool {
         let mut is_set = false;
         for step in &mut self.steps {
             let words = step.words().collect::<Vec<_>>().join(" ");

@@ -2,12 +2,12 @@
 
 use super::Application;
 use crate::settings::application::OUTAGE_TIME;
-use crate::settings::fault_words;
 use elenchus_core::call_fault::Action;
 use elenchus_core::cluster::Cluster;
+use elenchus_core::fault::{Fault, FaultAction, Target};
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
-use elenchus_systems::proxy::{CallFaults, Strike};
+use elenchus_systems::proxy::{CallFaults, DELAY_MAX, Strike};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -77,10 +77,12 @@ impl Armed {
         true
     }
 
-    /// Ends the delays and silences. A server is down for its whole time.
+    /// Ends the delays, silences and read-only connections. A server is down for its whole time.
     pub fn end_on_connections(&self) {
         let strikes = self.faults.strikes();
-        let lasts = |strike: &&Strike| matches!(strike.fault.action, Action::DelayReply | Action::Silence);
+        let lasts = |strike: &&Strike| {
+            matches!(strike.fault.action, Action::DelayReply | Action::Silence | Action::ReadOnly)
+        };
         strikes.iter().filter(lasts).for_each(Strike::end);
     }
 }
@@ -102,13 +104,20 @@ impl Application {
     }
 
     async fn carry_out(self: Rc<Self>, strike: Strike) {
-        let node = strike.node.as_str();
         let done = match strike.fault.action {
-            Action::Restart => self.during(["stop", node], sleep(RESTART_TIME)).await,
-            Action::Outage => self.during(["stop", node], sleep(OUTAGE_TIME)).await,
+            Action::Restart => self.during(stop(&strike.node), sleep(RESTART_TIME)).await,
+            Action::Outage => self.during(stop(&strike.node), sleep(OUTAGE_TIME)).await,
             Action::Failover => self.fail_over().await,
-            Action::KillCaller => self.during(["kill", &strike.fault.caller], async {}).await,
-            Action::LoseRequest
+            Action::KillCaller => self.during(kill(&[NodeId::new(&strike.fault.caller)]), async {}).await,
+            Action::Conflict => Ok(()),
+            // A caller that keeps its connection is only late, as it is after a delay.
+            Action::ReadOnly => {
+                let _ = timeout(DELAY_MAX, strike.ended()).await;
+                Ok(())
+            }
+            Action::Http429
+            | Action::Http503
+            | Action::LoseRequest
             | Action::LoseReply
             | Action::Reset
             | Action::DelayReply
@@ -129,15 +138,14 @@ impl Application {
     }
 
     /// Keeps a fault of the schedule in force until `meanwhile` has ended.
-    async fn during(&self, words: [&str; 2], meanwhile: impl Future<Output = ()>) -> Result<(), String> {
-        let targets = [self.cluster.nodes(), self.workers.instances()].concat();
-        let (fault, _) = fault_words::read(&words.map(str::to_owned), &targets, &[])?;
+    async fn during(&self, fault: Fault, meanwhile: impl Future<Output = ()>) -> Result<(), String> {
+        let name = format!("{} {}", fault.name(), elenchus_nemeses::describe(&fault));
         let (id, injected) = self.requests.inject(fault).await?;
         if injected.is_ok() {
             meanwhile.await;
         }
         let healed = self.requests.heal(id).await?;
-        injected.and(healed).map(drop).map_err(|why| format!("`{}`: {why}", words.join(" ")))
+        injected.and(healed).map(drop).map_err(|why| format!("`{name}`: {why}"))
     }
 
     /// Stops the leader until another node leads.
@@ -150,7 +158,7 @@ impl Application {
             }
         };
         let meanwhile = async { is_replaced.set(timeout(FAILOVER_TIME_MAX, election).await.is_ok()) };
-        self.during(["stop", old.as_str()], meanwhile).await?;
+        self.during(stop(&old), meanwhile).await?;
         if is_replaced.get() { Ok(()) } else { Err(format!("no node replaced the leader {old}")) }
     }
 
@@ -171,7 +179,14 @@ impl Application {
 
     /// Gives each worker a new process.
     pub(super) async fn replace_workers(&self) -> Result<(), String> {
-        let workers = Vec::from_iter(self.workers.instances().iter().map(NodeId::as_str)).join(",");
-        self.during(["kill", &workers], async {}).await
+        self.during(kill(self.workers.instances()), async {}).await
     }
+}
+
+fn stop(node: &NodeId) -> Fault {
+    FaultAction::Stop { nodes: Target::Nodes(vec![node.clone()]), mode: None }.into()
+}
+
+fn kill(workers: &[NodeId]) -> Fault {
+    FaultAction::Kill { nodes: Target::Nodes(workers.to_vec()) }.into()
 }

@@ -3,8 +3,8 @@
 use super::Application;
 use super::environment::Environment;
 use super::output::{self, Output};
-use super::runners::Sources;
 use super::runners::junit::Reports;
+use super::runners::{ONLY_PREPARE, SELECTION_VARIABLES, Sources};
 use super::workspace;
 use crate::plan::TrialSpec;
 use crate::run::launch::{Company, company};
@@ -13,10 +13,12 @@ use crate::settings::application;
 use crate::settings::quantity::Span;
 use elenchus_core::LocalFuture;
 use elenchus_core::application_call::ApplicationCall;
+use elenchus_core::call_fault::needs_no_comparison;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::command_run::{COMMAND, CommandRun, Phase, WorkerCall};
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::program::one_line;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
 use elenchus_core::world::Note;
@@ -40,6 +42,17 @@ const SHOWING_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of its log from which the middle of each run's output is left out.
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
 const WORKER_CALLS_MAX: usize = 300;
+/// How much of a failed set-up's output its error quotes.
+const QUOTED_LINES: usize = 3;
+const QUOTED_CHARS_MAX: usize = 600;
+
+/// What runs in the command's place, and is no operation of the trial.
+pub(super) enum Extra<'s> {
+    /// This shell command.
+    Setup(&'s str),
+    /// The command, whose plugin ends it before its first test.
+    UpToFirstTest,
+}
 
 pub(super) struct Command {
     pub application: application::Application,
@@ -58,6 +71,8 @@ pub(super) struct Command {
     pub phase: Cell<Phase>,
     /// Whether the last run has passed.
     pub has_passed: Cell<bool>,
+    /// Whether the run with the call faults speaks for itself.
+    pub needs_no_comparison: Cell<bool>,
 }
 
 impl Command {
@@ -72,7 +87,8 @@ impl Command {
         let application = plan.application.clone().unwrap_or_default();
         let name = NodeId::new(COMMAND);
         let log = crate::run::testbed::local::output(folder)(&name);
-        if let Some(directory) = log.parent().filter(|_| !application.command.is_empty()) {
+        let runs_anything = !application.command.is_empty() || application.setup.is_some();
+        if runs_anything && let Some(directory) = log.parent() {
             std::fs::create_dir_all(directory)
                 .map_err(|error| format!("{}: {error}", directory.display()))?;
         }
@@ -106,10 +122,11 @@ impl Command {
             first_took: OnceCell::new(),
             phase: Cell::default(),
             has_passed: Cell::new(false),
+            needs_no_comparison: Cell::new(false),
         })
     }
 
-    pub fn record_with(&self, record: RecordNote) {
+    pub(crate) fn record_with(&self, record: RecordNote) {
         self.record.get_or_init(|| record);
     }
 
@@ -126,7 +143,7 @@ impl Command {
     }
 
     /// Stops the current run for this time, if there is one.
-    pub async fn pause_for(&self, time: Duration) {
+    pub(crate) async fn pause_for(&self, time: Duration) {
         // Without a run there is nothing to pause, and the next one waits instead.
         let _ = self.supervisor.pause(&self.name).await;
         tokio::time::sleep(time).await;
@@ -142,33 +159,46 @@ impl Command {
         if self.phase.get() == Phase::Faults { own + self.fault_time } else { own }
     }
 
+    /// An error says how it ended, and quotes its output.
+    pub async fn run_extra(&self, extra: Extra<'_>) -> Result<(), String> {
+        let log = self.spawn.stdout.with_file_name("setup.log");
+        let mut spawn = Spawn { stdout: log.clone(), stderr: log.clone(), ..self.spawn.clone() };
+        spawn.env.retain(|(name, _)| !SELECTION_VARIABLES.contains(&name.as_str()));
+        match extra {
+            Extra::Setup(script) => spawn.argv = vec!["sh".into(), "-c".into(), script.into()],
+            Extra::UpToFirstTest => spawn.env.push((ONLY_PREPARE.into(), "1".into())),
+        }
+        let mut output = Output::begin(&log, "set-up").map_err(|error| error.to_string())?;
+        let status = self.execute(&spawn, FIRST_TIMEOUT, &mut output, company() == Company::Alone).await?;
+        // Its tests and crashes are not those of the first run.
+        self.events.take_results();
+        let Some(exit) = failure(status, FIRST_TIMEOUT) else { return Ok(()) };
+        let printed = elenchus_secrets::hide_recognised(&output.end());
+        let mut last =
+            Vec::from_iter(printed.lines().rev().filter(|it| !it.trim().is_empty()).take(QUOTED_LINES));
+        if last.is_empty() {
+            return Err(format!("it {exit}, and printed nothing"));
+        }
+        last.reverse();
+        let last = one_line(&last.join(" / "), QUOTED_CHARS_MAX);
+        Err(format!("it {exit}; its output in {} ends with `{last}`", log.display()))
+    }
+
     async fn run(&self, number: u64) -> Result<CommandRun, String> {
-        let mut output = Output::begin(&self.spawn.stdout, number).map_err(|error| error.to_string())?;
+        let mut output =
+            Output::begin(&self.spawn.stdout, &format!("run {number}")).map_err(|error| error.to_string())?;
         let find = |place: &Path| self.files.path(&self.application.directory.join(place));
         let reports = Reports::before_run(&self.application, find);
         let is_shown = number == 1 && company() == Company::Alone;
         let timeout = self.timeout();
         let began = Instant::now();
-        let show = || {
-            if is_shown {
-                output.show();
-            }
-        };
-        let status = self.execute(timeout, show).await?;
+        let status = self.execute(&self.spawn, timeout, &mut output, is_shown).await?;
         let took = began.elapsed();
         self.first_took.get_or_init(|| took);
-        if is_shown {
-            output.show_rest();
-        }
 
         let printed = output.end();
-        let exit = match status {
-            None => Some(format!("did not end within {}", Span(timeout))),
-            Some(Status::Exited(0)) => None,
-            Some(status) => Some(status.to_string()),
-        };
         let sources = Sources {
-            exit,
+            exit: failure(status, timeout),
             events: self.events.take_results(),
             junit: reports.after_run(),
             selection: &self.application.tests,
@@ -189,11 +219,13 @@ impl Command {
     /// How the command ended; `None` if it was killed after `timeout`. No process of it is left.
     async fn execute(
         &self,
+        spawn: &Spawn,
         timeout: Duration,
-        mut meanwhile: impl FnMut(),
+        output: &mut Output,
+        is_shown: bool,
     ) -> Result<Option<Status>, String> {
         let mut exits = self.exits.lock().await;
-        let pid = self.supervisor.start(&self.name, &self.spawn).await.map_err(|why| why.to_string())?;
+        let pid = self.supervisor.start(&self.name, spawn).await.map_err(|why| why.to_string())?;
         let deadline = Instant::now() + timeout;
         let status = loop {
             match tokio::time::timeout(SHOWING_INTERVAL, exits.recv()).await {
@@ -202,11 +234,25 @@ impl Command {
                 Ok(Some(_)) => {}
                 Ok(None) => return Err("its supervisor is gone".into()),
                 Err(_) if Instant::now() >= deadline => break None,
-                Err(_) => meanwhile(),
+                Err(_) if is_shown => _ = output.show(),
+                Err(_) => {}
             }
+            self.events.catch_up();
         };
         self.kill().await;
+        if is_shown {
+            output.show_rest();
+        }
         Ok(status)
+    }
+}
+
+/// How a process has ended, as in "exited with code 1"; `None` if it exited with code 0.
+fn failure(status: Option<Status>, timeout: Duration) -> Option<String> {
+    match status {
+        None => Some(format!("did not end within {}", Span(timeout))),
+        Some(Status::Exited(0)) => None,
+        Some(status) => Some(status.to_string()),
     }
 }
 
@@ -221,6 +267,8 @@ impl Application {
             failure: Some(format!("could not be run: {why}")),
             ..CommandRun::default()
         });
+        // A runner that was killed during its migrations could not say that they have ended.
+        let _ = self.setup_calls.set_running(false);
         self.note_connections();
         run.requests = self.requests_sent() - requests_before;
         run.repetitions = self.armed.faults.take_repetitions();
@@ -230,7 +278,9 @@ impl Application {
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());
         if number == 1 && self.command.application.call_faults.is_some() {
-            self.command.record(self.armed.faults.disarm().note());
+            let log = self.armed.faults.disarm();
+            self.command.needs_no_comparison.set(needs_no_comparison(&run, &log.hits));
+            self.command.record(log.note());
         }
         // The history has any error.
         let _ = self.heal(None).await;

@@ -1,12 +1,14 @@
 //! Guards the connections of an application, and records what the guards have seen.
 
-use super::{Application, Services};
+use super::{Application, Services, workspace};
 use crate::plan::TrialSpec;
 use crate::settings::application::ANY_SERVER;
+use crate::settings::catalogue;
 use elenchus_core::note::NoteKind;
 use elenchus_host::redirect::guard::{Destination, Event, Events, Guard};
 use elenchus_host::redirect::protocol::Protocol;
 use elenchus_systems::described::gateway::Gateway;
+use elenchus_systems::proxy::ConnectionProxy;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
@@ -19,23 +21,50 @@ const POLL: Duration = Duration::from_millis(100);
 const NOTED_MAX: usize = 100;
 
 /// Gives each of these gateways a guard, unless the user allows any server.
-pub(super) fn guard(gateways: &mut [&mut Gateway], plan: &TrialSpec, services: &Services, events: &Path) {
+pub(super) fn guard(
+    gateways: &mut [&mut Gateway],
+    plan: &TrialSpec,
+    services: &Services,
+    proxy: &ConnectionProxy,
+    trial: &Path,
+) -> io::Result<()> {
     let allowed = Vec::from_iter(plan.application.iter().flat_map(|it| it.allow_servers.clone()));
     if allowed.iter().any(|server| server == ANY_SERVER) {
-        return;
+        return Ok(());
     }
-    let client = plan.cluster.as_ref().map_or("", |cluster| cluster.client.kind());
+    // Only a call fault can affect the application's own services, so other trials leave them alone.
+    let watches_http = plan.application.as_ref().is_some_and(|application| application.call_faults.is_some());
     let of_services = services.workers.iter().filter_map(|service| service.address);
     let own = Vec::from_iter(gateways.iter().flat_map(|gateway| gateway.addresses()).chain(of_services));
-    for gateway in gateways {
+    for (number, gateway) in gateways.iter_mut().enumerate() {
+        let handover = watches_http.then(|| workspace::handover(trial, number));
+        if let Some(socket) = &handover {
+            gateway.serve_local_http(proxy, socket)?;
+        }
         gateway.redirects.guard = Some(Guard {
-            protocol: Protocol::of(client, gateway.client_port.map(|(port, _)| port)),
-            usual: gateway.client_port,
+            protocols: protocols(plan, gateway),
+            usual: gateway.client_ports.values().copied().collect(),
             own: own.clone(),
             allowed: allowed.clone(),
-            events: events.to_owned(),
+            events: workspace::events(trial),
+            handover,
         });
     }
+    Ok(())
+}
+
+/// The protocol of each system: that of its kind of client, or else that of its port.
+fn protocols(plan: &TrialSpec, gateway: &Gateway) -> Vec<Protocol> {
+    let Some(cluster) = &plan.cluster else { return Vec::new() };
+    let port = |system: &str| gateway.client_ports.get(system).map(|(port, _)| *port);
+    if cluster.systems().is_empty() {
+        return Vec::from_iter(Protocol::of(cluster.client.kind(), port("")));
+    }
+    let of_system = |system: &str| {
+        let client = catalogue::named(system).and_then(catalogue::client_kind);
+        Protocol::of(client.as_deref().unwrap_or(system), port(system))
+    };
+    cluster.systems().into_iter().filter_map(of_system).collect()
 }
 
 /// What the guards have seen.
@@ -53,6 +82,16 @@ impl Sightings {
             passed: RefCell::default(),
             stops: RefCell::default(),
         })
+    }
+
+    /// One of the servers outside the trial that the application has reached.
+    pub fn first_destination(&self) -> Option<Destination> {
+        self.passed.borrow().first().cloned()
+    }
+
+    /// Why one of its connections was stopped.
+    pub fn first_stop(&self) -> Option<String> {
+        self.stops.borrow().first().cloned()
     }
 
     pub fn has_stopped_any(&self) -> bool {

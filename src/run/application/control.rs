@@ -4,8 +4,7 @@ use super::Application;
 use super::protocol::{self, Healed, Node, Request, RequestedFault, Status};
 use crate::run::Failed;
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::note::NoteKind;
 use elenchus_nemeses::Definition;
 use serde_json::{Value, json};
@@ -107,7 +106,7 @@ impl Application {
 
     async fn inject(
         self: &Rc<Self>,
-        fault: FaultSpec,
+        fault: Fault,
         lasts: Option<Duration>,
     ) -> Result<RequestedFault, String> {
         if fault.is_at_leaders() {

@@ -92,7 +92,7 @@ impl Environment {
     }
 
     /// Says which of the user's own variables are replaced, if any. Their values may be secrets.
-    pub fn overridden(&self) -> Option<String> {
+    pub(crate) fn overridden(&self) -> Option<String> {
         let differs = |(name, value): &(&String, &String)| {
             std::env::var_os(name).is_some_and(|own| own != value.as_str())
         };

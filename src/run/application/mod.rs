@@ -4,6 +4,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `phases` | when the command runs |
+//! | `setup` | runs the set-up before that, or prepares the snapshot of a hunt |
 //! | `command` | runs it once, as the client of the trial |
 //! | `output`, `runners` | keep and show what it prints; learn which tests ran, and why they failed |
 //! | `call_faults` | follows up a fault at one of its calls |
@@ -23,21 +24,24 @@ mod phases;
 pub(crate) mod protocol;
 pub(crate) mod runners;
 mod services;
+mod setup;
 mod workers;
 pub(super) mod workspace;
 
 pub(super) use phases::drive;
 pub(super) use services::{ServiceWorker, Services};
+pub(crate) use setup::may_run_django;
 
 use super::Failed;
 use super::any_workload::AnyWorkload;
 use super::context::Trial;
 use super::event_loop::FaultRequests;
 use super::live::{LiveCluster, LiveWorld};
+use super::snapshot::Snapshot;
 use super::startup::start_timeout;
 use crate::settings::application::Application as Spec;
 use command::Command;
-use elenchus_core::application_call::ApplicationCall;
+use elenchus_core::application_call::{ApplicationCall, LOCAL_HTTP};
 use elenchus_core::client::Connector;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::command_run::COMMAND;
@@ -49,7 +53,7 @@ use elenchus_host::logs::KEPT_MAX;
 use elenchus_host::machines::OutsideMachines;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::gateway::Gateway;
-use elenchus_systems::proxy::{LeaderQuestion, TestEvents};
+use elenchus_systems::proxy::{LeaderQuestion, SetupCalls, TestEvents};
 use environment::Environment;
 use futures_util::future::{join, join_all};
 use runners::Plugins;
@@ -83,6 +87,9 @@ pub(super) struct Application {
     faults: control::RequestedFaults,
     armed: call_faults::Armed,
     sightings: connections::Sightings,
+    snapshot: Option<Snapshot>,
+    setup_calls: SetupCalls,
+    requests_of_setup: Cell<u64>,
     /// Until a task answers them.
     leader_questions: Cell<Option<UnboundedReceiver<LeaderQuestion>>>,
     start_timeout: Duration,
@@ -104,8 +111,12 @@ impl Application {
             plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
         let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
         let armed = call_faults::Armed::new(spec);
-        let plugins =
-            install_plugins(spec, &folder).map_err(|error| format!("the test runners' plugins: {error}"))?;
+        let setup_calls =
+            SetupCalls::create(&workspace::setup_flag(&folder)).map_err(|error| error.to_string())?;
+        armed.faults.spare(setup_calls.clone());
+        let snapshot = Snapshot::of(&folder).map_err(|error| format!("the hunt's snapshot: {error}"))?;
+        let plugins = install_plugins(spec, &folder, snapshot.as_ref())
+            .map_err(|error| format!("the test runners' plugins: {error}"))?;
         let events_of = |caller: &str| match &plugins {
             Some(plugins) => plugins.events(caller).map_err(|error| error.to_string()),
             None => Ok(TestEvents::default()),
@@ -134,12 +145,13 @@ impl Application {
         let mut gateway = open_gateway((COMMAND, &test_events), None)?;
         let mut of_workers = BTreeMap::new();
         for worker in plan.workers() {
-            let caller = (worker.as_str(), &events_of(worker.as_str())?);
+            let caller = (worker.as_str(), &events_of(worker.as_str())?.beside(&test_events));
             of_workers.insert(worker.clone(), open_gateway(caller, service_of(&worker))?);
         }
         let events = workspace::events(&folder);
         let mut gateways = Vec::from_iter(of_workers.values_mut().chain([&mut gateway]));
-        connections::guard(&mut gateways, plan, &services, &events);
+        connections::guard(&mut gateways, plan, &services, proxy, &folder)
+            .map_err(|error| error.to_string())?;
         let sightings = connections::Sightings::open(&events).map_err(|error| error.to_string())?;
         workspace::report_refusals(&outside.files, &folder).map_err(|error| error.to_string())?;
 
@@ -187,6 +199,9 @@ impl Application {
             faults: control::RequestedFaults::default(),
             armed,
             sightings,
+            snapshot,
+            setup_calls,
+            requests_of_setup: Cell::new(0),
             leader_questions: Cell::new(Some(leader_questions)),
             start_timeout: start_timeout(plan),
             is_stopped: Cell::new(false),
@@ -214,7 +229,16 @@ impl Application {
 
     /// How many requests the command and the workers have sent so far.
     fn requests_sent(&self) -> u64 {
-        self.worker_gateways.values().map(Rc::as_ref).chain([&self.gateway]).map(Gateway::requests).sum()
+        let gateways = self.worker_gateways.values().map(Rc::as_ref).chain([&self.gateway]);
+        gateways.map(Gateway::requests).sum::<u64>() - self.requests_of_setup.get() + self.requests_to_stubs()
+    }
+
+    /// A selected test may have been chosen for these alone. A whole suite must use the cluster too.
+    fn requests_to_stubs(&self) -> u64 {
+        if self.command.application.tests.is_empty() {
+            return 0;
+        }
+        self.calls().iter().filter(|call| call.server == LOCAL_HTTP).map(|call| call.requests).sum()
     }
 
     fn calls(&self) -> Vec<ApplicationCall> {
@@ -285,11 +309,15 @@ impl Application {
 }
 
 /// `None` for `elenchus up`, which runs no tests.
-fn install_plugins(application: &Spec, trial: &Path) -> io::Result<Option<Plugins>> {
+fn install_plugins(
+    application: &Spec,
+    trial: &Path,
+    snapshot: Option<&Snapshot>,
+) -> io::Result<Option<Plugins>> {
     if application.command.is_empty() {
         return Ok(None);
     }
-    Plugins::install(application, workspace::plugins(trial), workspace::project(application)?).map(Some)
+    Plugins::install(application, trial, snapshot.map(Snapshot::cache)).map(Some)
 }
 
 /// The exits of the command, and those of the workers.

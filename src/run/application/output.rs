@@ -28,10 +28,10 @@ pub(super) struct Output {
 
 impl Output {
     /// Marks the beginning of a run in the file.
-    pub fn begin(path: &Path, number: u64) -> io::Result<Output> {
+    pub fn begin(path: &Path, title: &str) -> io::Result<Output> {
         let mut file = OpenOptions::new().read(true).create(true).append(true).open(path)?;
         let separator = if file.metadata()?.len() == 0 { "" } else { "\n" };
-        writeln!(file, "{separator}--- run {number} ---")?;
+        writeln!(file, "{separator}--- {title} ---")?;
         let start = file.seek(SeekFrom::End(0))?;
         Ok(Output { file, start, unshown: Vec::new(), room: SHOWN_BYTES_MAX })
     }

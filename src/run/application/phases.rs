@@ -1,6 +1,7 @@
-//! When the command runs: without faults, again and again under faults, and after healing; or once with faults at its calls.
+//! Takes the steps of an application's trial, which its plan lists.
 
 use super::{Application, control};
+use crate::plan::steps::Step;
 use crate::run::Failed;
 use crate::run::any_workload::{AnyWorkload, Opaque};
 use crate::run::audit::Auditor;
@@ -9,6 +10,7 @@ use crate::run::event_loop::{Alarm, End, Limits, Log, Runner};
 use crate::run::live_checks;
 use crate::run::phases::final_phase;
 use crate::run::progress::Progress;
+use crate::run::snapshot::Snapshot;
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::command_run::{FUNCTION, Phase};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
@@ -22,10 +24,6 @@ use std::time::Duration;
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// The least time between the starts of two runs. A command may fail at once while its database is down.
 const RUN_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause before a run that has failed after healing is repeated.
-const SECOND_CHANCE_PAUSE: Duration = Duration::from_secs(5);
-/// The same after a call fault, when the first run follows at once, and a worker may still be backing off.
-const BACKOFF_PAUSE: Duration = Duration::from_secs(30);
 
 /// Carries out a trial that has an application, and writes its history.
 pub(in crate::run) fn drive(
@@ -41,25 +39,34 @@ pub(in crate::run) fn drive(
     let runner = Runner::new(&*trial.workload, world, &mut progress, log, plan.concurrency, limits)
         .with_writes(plan.writes.clone())
         .with_requests(application.requests.clone());
-    let mut driver = Driver { trial, application, runner, runs: 0, startup_calls: Some(Vec::new()) };
+    let mut driver = Driver {
+        trial,
+        application,
+        runner,
+        runs: 0,
+        startup_calls: Some(Vec::new()),
+        must_recover: false,
+        has_failed_with_call_faults: false,
+    };
 
+    if let Some(stage) = application.snapshot.as_ref().and_then(Snapshot::stage) {
+        let plan = plan.clone();
+        let prepared = driver.runner.await_task(async move { starting.prepare(stage, &plan).await })?;
+        return Ok(prepared.transpose()?.map_or(End::Interrupted, |()| End::Completed));
+    }
     application.environment.overridden().inspect(|note| message!("{note}"));
     let started = driver.runner.await_task(async move {
         starting.serve_call_faults();
         starting.follow_connections();
         starting.follow_leader();
+        starting.set_up().await?;
         starting.start_workers().await?;
         control::serve(starting)
     })?;
     driver.startup_calls = Some(application.calls());
     let end = match started.transpose()? {
         None => End::Interrupted,
-        Some(()) if plan.only_stays_up() => driver.stay_up()?,
-        Some(()) => match application.command.application.call_faults.as_deref() {
-            None => driver.test()?,
-            Some([]) => driver.record()?,
-            Some(_) => driver.test_call_faults()?,
-        },
+        Some(()) => driver.take_steps()?,
     };
     application.note_connections();
     application.note_cut_output();
@@ -77,49 +84,63 @@ struct Driver<'d> {
     runs: i64,
     /// The calls before the first run; `None` once the calls are in the history.
     startup_calls: Option<Vec<ApplicationCall>>,
+    /// Whether faults have hit and were healed, so that the application must now recover.
+    must_recover: bool,
+    has_failed_with_call_faults: bool,
 }
 
 impl Driver<'_> {
-    /// Only serves requests for faults. Ctrl-C is the usual end of that.
-    fn stay_up(&mut self) -> Result<End, Failed> {
-        self.runner.run(&mut UntilStopped(self.application))?;
+    fn take_steps(&mut self) -> Result<End, Failed> {
+        for step in &self.trial.plan.steps {
+            if self.is_due(*step) && self.take(*step)? == End::Interrupted {
+                return Ok(End::Interrupted);
+            }
+        }
         Ok(End::Completed)
     }
 
-    fn test(&mut self) -> Result<End, Failed> {
-        let has_faults = self.trial.plan.has_faults();
-        // A command that passes only once would fail after healing, whatever the faults did.
-        let runs_before = if has_faults { 2 } else { 1 };
-        for _ in 0..runs_before {
-            if self.run(Phase::Before, Duration::ZERO)? == End::Interrupted {
-                return Ok(End::Interrupted);
+    fn is_due(&self, step: Step) -> bool {
+        let was_healed = self.application.command.phase.get() == Phase::Healed;
+        match step {
+            Step::StayUp | Step::ListCalls | Step::RunWithCallFaults | Step::Check => true,
+            Step::Run => self.runs == 0 || self.is_worth_repeating(),
+            Step::RunUnderFaults => self.is_worth_repeating(),
+            Step::RunAfterHealing(_) => self.must_recover && !(was_healed && self.has_passed()),
+            Step::RunWithNewWorkers => was_healed && !self.has_passed(),
+            Step::RunControl => self.must_recover && self.has_failed_with_call_faults && self.has_passed(),
+            Step::WatchWorkers if self.trial.plan.has_call_faults() => self.must_recover,
+            Step::WatchWorkers => {
+                self.has_passed()
+                    && (self.trial.plan.has_faults() || self.application.faults.were_any_healed())
             }
-            if !self.is_worth_repeating() {
-                break;
-            }
         }
-        let auditor = Auditor::of(self.trial);
-        if has_faults
-            && self.is_worth_repeating()
-            && self.test_with_faults(auditor.as_ref())? == End::Interrupted
-        {
-            return Ok(End::Interrupted);
-        }
-        if self.has_passed()
-            && (has_faults || self.application.faults.were_any_healed())
-            && !self.wait(async |application| application.note_crash_loops().await)?
-        {
-            return Ok(End::Interrupted);
-        }
-        self.run_checks(auditor)
     }
 
-    fn run_checks(&mut self, auditor: Option<Auditor<'_>>) -> Result<End, Failed> {
+    fn take(&mut self, step: Step) -> Result<End, Failed> {
+        match step {
+            // Ctrl-C is the usual end of that.
+            Step::StayUp => {
+                Ok(self.runner.run(&mut UntilStopped(self.application)).map(|_| End::Completed)?)
+            }
+            Step::Run => self.run(Phase::Before, Duration::ZERO),
+            Step::ListCalls => self.note_calls().map(|()| End::Completed),
+            Step::RunUnderFaults => self.run_under_faults(),
+            Step::RunWithCallFaults => self.run_with_call_faults(),
+            Step::RunAfterHealing(pause) => self.run_after_healing(pause.0),
+            Step::RunWithNewWorkers => self.run_with_new_workers(),
+            Step::RunControl => self.run_control(),
+            Step::WatchWorkers => self.wait(async |application| application.note_crash_loops().await),
+            Step::Check => self.check(),
+        }
+    }
+
+    fn check(&mut self) -> Result<End, Failed> {
         if live_checks::run(self.trial, &mut self.runner)? == End::Interrupted {
             return Ok(End::Interrupted);
         }
         // After a call fault, the last run may have failed although the nodes are well.
         let has_recovered = self.has_passed() || self.application.command.application.call_faults.is_some();
+        let auditor = Auditor::of(self.trial);
         auditor.map_or(Ok(End::Completed), |auditor| auditor.run(&mut self.runner, has_recovered, None))
     }
 
@@ -132,23 +153,9 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Lists the calls of the first run, which are those that a call fault can hit. A second run shows whether the command
-    /// can be repeated.
-    fn record(&mut self) -> Result<End, Failed> {
-        if self.run(Phase::Before, Duration::ZERO)? == End::Interrupted {
-            return Ok(End::Interrupted);
-        }
-        self.note_calls()?;
-        let auditor = Auditor::of(self.trial);
-        if self.is_worth_repeating() && self.run(Phase::Before, Duration::ZERO)? == End::Interrupted {
-            return Ok(End::Interrupted);
-        }
-        self.run_checks(auditor)
-    }
-
-    fn test_call_faults(&mut self) -> Result<End, Failed> {
+    fn run_with_call_faults(&mut self) -> Result<End, Failed> {
         // A fault may have hit while a worker started.
-        let is_ready = self.wait(async |application| {
+        let ready = self.wait(async |application| {
             if application.armed.has_hit() {
                 application.armed.await_end().await;
                 application.await_recovery().await;
@@ -156,40 +163,28 @@ impl Driver<'_> {
                 application.armed.await_release().await;
             }
         })?;
-        if !is_ready || self.run(Phase::Faults, Duration::ZERO)? == End::Interrupted {
+        if ready == End::Interrupted || self.run(Phase::Faults, Duration::ZERO)? == End::Interrupted {
             return Ok(End::Interrupted);
         }
-        let has_failed = !self.has_passed();
-        if !self.end_call_faults()? {
-            return Ok(End::Interrupted);
-        }
-        let auditor = Auditor::of(self.trial);
-        if !self.application.armed.has_hit() || self.application.sightings.has_stopped_any() {
-            return self.run_checks(auditor);
-        }
-        if self.application.command.application.repeatable != Some(false)
-            && self.seek_stall()? == End::Interrupted
-        {
-            return Ok(End::Interrupted);
-        }
-        let needs_control = has_failed && self.has_passed() && self.application.armed.arm_control();
-        if needs_control && self.run_control()? == End::Interrupted {
-            return Ok(End::Interrupted);
-        }
-        if !self.wait(async |application| application.note_crash_loops().await)? {
-            return Ok(End::Interrupted);
-        }
-        self.run_checks(auditor)
+        self.has_failed_with_call_faults = !self.has_passed();
+        let end = self.end_call_faults()?;
+        let is_settled =
+            self.trial.plan.may_end_early() && self.application.command.needs_no_comparison.get();
+        self.must_recover =
+            self.application.armed.has_hit() && !self.application.sightings.has_stopped_any() && !is_settled;
+        Ok(end)
     }
 
     fn run_control(&mut self) -> Result<End, Failed> {
+        if !self.application.armed.arm_control() {
+            return Ok(End::Completed);
+        }
         let end = self.run(Phase::Control, Duration::ZERO)?;
         self.application.armed.faults.disarm();
-        Ok(if self.end_call_faults()? { end } else { End::Interrupted })
+        if end == End::Interrupted { Ok(end) } else { self.end_call_faults() }
     }
 
-    /// Returns false if the trial was interrupted.
-    fn end_call_faults(&mut self) -> Result<bool, Failed> {
+    fn end_call_faults(&mut self) -> Result<End, Failed> {
         self.wait(async |application| {
             application.armed.end_on_connections();
             application.armed.await_end().await;
@@ -197,32 +192,16 @@ impl Driver<'_> {
         })
     }
 
-    /// Runs the command after healing. If it fails twice, new workers show whether the old ones were to blame.
-    fn seek_stall(&mut self) -> Result<End, Failed> {
-        for pause in [Duration::ZERO, BACKOFF_PAUSE] {
-            let end = self.run_after_recovery(pause)?;
-            if end == End::Interrupted || self.has_passed() {
-                return Ok(end);
-            }
-        }
-        if self.trial.plan.workers().is_empty() {
-            return Ok(End::Completed);
-        }
-        let is_replaced = self.wait(async |application| {
+    fn run_with_new_workers(&mut self) -> Result<End, Failed> {
+        let replaced = self.wait(async |application| {
             // If the old ones are left, the next run fails too, and nothing is concluded.
             let _ = application.replace_workers().await;
             application.await_recovery().await;
         })?;
-        if is_replaced { self.run(Phase::NewWorkers, Duration::ZERO) } else { Ok(End::Interrupted) }
+        if replaced == End::Interrupted { Ok(replaced) } else { self.run(Phase::NewWorkers, Duration::ZERO) }
     }
 
-    /// Runs a task beside the event loop. Returns false if the trial was interrupted.
-    fn wait(&mut self, task: impl AsyncFnOnce(&Application) + 'static) -> Result<bool, Failed> {
-        let application = self.application.clone();
-        Ok(self.runner.await_task(async move { task(&application).await })?.is_some())
-    }
-
-    fn test_with_faults(&mut self, auditor: Option<&Auditor<'_>>) -> Result<End, Failed> {
+    fn run_under_faults(&mut self) -> Result<End, Failed> {
         let plan = &self.trial.plan;
         self.runner.announce(&format!(
             "the command has passed twice; repeating it with faults for {}",
@@ -235,26 +214,31 @@ impl Driver<'_> {
             return Ok(end);
         }
         self.runner.note(&final_phase())?;
-        if let Some(auditor) = auditor {
+        if let Some(auditor) = Auditor::of(self.trial) {
             auditor.revive(&mut self.runner)?;
         }
         self.runner.await_readiness()?;
-        let end = self.run_after_recovery(Duration::ZERO)?;
-        if end == End::Interrupted || self.has_passed() {
-            return Ok(end);
-        }
-        self.runner.announce("the command has failed after healing; running it once more")?;
-        self.run_after_recovery(SECOND_CHANCE_PAUSE)
+        self.must_recover = true;
+        Ok(End::Completed)
     }
 
-    fn run_after_recovery(&mut self, pause: Duration) -> Result<End, Failed> {
-        let application = self.application.clone();
-        let recovered = self.runner.await_task(async move {
+    fn run_after_healing(&mut self, pause: Duration) -> Result<End, Failed> {
+        if !pause.is_zero() {
+            self.runner.announce("the command has failed after healing; running it once more")?;
+        }
+        let recovered = self.wait(async move |application| {
             tokio::time::sleep(pause).await;
             application.await_leader(application.start_timeout).await;
-            application.await_recovery().await
+            application.await_recovery().await;
         })?;
-        if recovered.is_none() { Ok(End::Interrupted) } else { self.run(Phase::Healed, Duration::ZERO) }
+        if recovered == End::Interrupted { Ok(recovered) } else { self.run(Phase::Healed, Duration::ZERO) }
+    }
+
+    /// Runs a task beside the event loop.
+    fn wait(&mut self, task: impl AsyncFnOnce(&Application) + 'static) -> Result<End, Failed> {
+        let application = self.application.clone();
+        let ended = self.runner.await_task(async move { task(&application).await })?;
+        Ok(ended.map_or(End::Interrupted, |()| End::Completed))
     }
 
     /// Runs the command once, and again until this time has passed.

@@ -4,13 +4,13 @@
 
 pub(crate) use super::environment::Environment;
 
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::Fault;
+use elenchus_host::redirect::guard::with_short_path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(crate) enum Request {
     /// [`Environment`]
     Environment,
     /// [`RequestedFault`], once it is in force.
-    Inject { fault: Box<FaultSpec>, lasts: Option<Duration> },
+    Inject { fault: Box<Fault>, lasts: Option<Duration> },
     /// [`Healed`]. Without an id, it is about all requested faults.
     Heal { id: Option<u32> },
     /// Nothing. The trial records that a fault was asked for in vain, since a test may ignore the exit code.
@@ -74,10 +74,8 @@ pub(crate) struct Healed {
     pub not_ready: Vec<String>,
 }
 
-/// A socket's path may have only 107 bytes, so it is named through a descriptor of its directory.
 fn with_path<T>(trial: &Path, open: impl FnOnce(String) -> io::Result<T>) -> io::Result<T> {
-    let directory = File::open(trial.join(DIRECTORY))?;
-    open(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
+    with_short_path(&trial.join(DIRECTORY).join(SOCKET), open)
 }
 
 pub(super) fn listen(trial: &Path) -> io::Result<UnixListener> {

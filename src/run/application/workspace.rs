@@ -3,12 +3,15 @@
 use super::runners::junit;
 use crate::files::{file, write_whole};
 use crate::plan::TrialSpec;
+use crate::plan::steps::Mode;
 use crate::run::launch::{Company, company};
+use crate::run::snapshot::Snapshot;
 use crate::settings::application::Application;
 use elenchus_host::local::outside::{Files, OutsideRequest, View};
 use elenchus_host::sharing::Sharing;
 use nix::unistd::geteuid;
-use std::os::unix::fs::MetadataExt;
+use std::fs::DirBuilder;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -16,7 +19,10 @@ use std::{fs, io};
 const DIRECTORY: &str = ".application";
 const CHANGES: &str = "changes";
 const PLUGINS: &str = "plugins";
+const HANDOVERS: &str = "handovers";
 const EVENTS: &str = "connections.jsonl";
+/// It is not empty while set-up is running.
+const SETUP_FLAG: &str = "setting-up";
 /// It exists if the trial has shared files with others, and says which.
 const SHARING: &str = "sharing.txt";
 
@@ -32,6 +38,8 @@ const CACHE_VARIABLES: [&str; 5] =
 pub(in crate::run) struct Workspace {
     directory: PathBuf,
     pub request: OutsideRequest,
+    /// Whether the hunt is going to take its changes into the snapshot.
+    is_for_snapshot: bool,
 }
 
 impl Workspace {
@@ -41,21 +49,31 @@ impl Workspace {
         let trial = trial.canonicalize()?;
         let directory = directory(&trial);
         fs::create_dir_all(directory.join(CHANGES))?;
+        let snapshot = Snapshot::of(&trial)?;
+        snapshot.iter().try_for_each(|snapshot| snapshot.restore_changes(&directory.join(CHANGES)))?;
+        DirBuilder::new().recursive(true).mode(0o700).create(directory.join(HANDOVERS))?;
         // A single run without faults does only what the command would do without Elenchus, such as write reports.
-        let is_plain = company() == Company::Alone && !plan.has_faults() && application.call_faults.is_none();
-        let view = if is_plain || plan.only_stays_up() { None } else { Some(view(application, &trial)?) };
+        let is_plain = company() == Company::Alone && plan.application_mode() == Some(Mode::Once);
+        let mut view = if is_plain || plan.only_stays_up() { None } else { Some(view(application, &trial)?) };
+        if let Some((view, snapshot)) = view.as_mut().zip(snapshot.as_ref()) {
+            view.real.push(snapshot.cache());
+        }
         if let Some(report) = view.as_ref().and_then(|view| shared_report(application, view)) {
             let why = format!("each trial would write its report to the same {}", report.display());
             write_whole(&directory.join(SHARING), why.as_bytes())?;
         }
         let request = OutsideRequest { names: plan.application_processes(), events: events(&trial), view };
-        Ok(Some(Workspace { directory, request }))
+        let is_for_snapshot = snapshot.is_some_and(|snapshot| snapshot.stage().is_some());
+        Ok(Some(Workspace { directory, request, is_for_snapshot }))
     }
 }
 
 impl Drop for Workspace {
     fn drop(&mut self) {
-        for own in [CHANGES, PLUGINS].map(|name| self.directory.join(name)) {
+        if self.is_for_snapshot {
+            return;
+        }
+        for own in [CHANGES, PLUGINS, HANDOVERS].map(|name| self.directory.join(name)) {
             // Whatever is left is removed with the nodes' data.
             #[expect(
                 clippy::disallowed_methods,
@@ -63,18 +81,35 @@ impl Drop for Workspace {
             )]
             let _ = elenchus_host::directory::empty(&own).and_then(|()| fs::remove_dir(&own));
         }
-        let _ = fs::remove_file(self.directory.join(EVENTS));
+        for own in [EVENTS, SETUP_FLAG] {
+            let _ = fs::remove_file(self.directory.join(own));
+        }
         let _ = self.directory.ancestors().take(2).try_for_each(fs::remove_dir);
     }
 }
 
-fn directory(trial: &Path) -> PathBuf {
+pub(in crate::run) fn directory(trial: &Path) -> PathBuf {
     trial.join(file::DATA).join(DIRECTORY)
+}
+
+/// The directory that receives the application's changes to its view.
+pub(in crate::run) fn changes(trial: &Path) -> PathBuf {
+    directory(trial).join(CHANGES)
+}
+
+/// The file that tells the proxy whether the command's calls are set-up.
+pub(super) fn setup_flag(trial: &Path) -> PathBuf {
+    directory(trial).join(SETUP_FLAG)
 }
 
 /// The file in which the guards of a trial write what they see.
 pub(super) fn events(trial: &Path) -> PathBuf {
     directory(trial).join(EVENTS)
+}
+
+/// The socket at which the guard with this number hands connections over to the proxy.
+pub(super) fn handover(trial: &Path, guard: usize) -> PathBuf {
+    directory(trial).join(HANDOVERS).join(guard.to_string())
 }
 
 /// The directory for the plugins of test runners, and for their events.
@@ -118,7 +153,7 @@ fn view(application: &Application, trial: &Path) -> io::Result<View> {
     let real = [shared, caches, vec![trial.to_owned()]].concat();
     // The other trials come and go, while a test runner may be searching the project.
     let hidden = Vec::from_iter(trial.parent().filter(|_| company() == Company::Series).map(Path::to_owned));
-    Ok(View { copied, project, hidden, real, changes: directory(trial).join(CHANGES) })
+    Ok(View { copied, project, hidden, real, changes: changes(trial) })
 }
 
 fn existing(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {

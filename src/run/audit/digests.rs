@@ -5,7 +5,7 @@ use super::record::Step;
 use super::replicas::{Patience, by_value};
 use super::{Auditor, Runner, Stop, list};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_systems::described::command::one_line;
@@ -23,7 +23,7 @@ impl Auditor<'_> {
     pub(super) fn compare_digests(&self, runner: &mut Runner<'_>) -> Result<Option<Step>, Stop> {
         let instances = self.plan.audited_instances();
         let command = self.plan.audit_table().and_then(|table| table.digest.as_ref());
-        let source = self.source(command, Extension::Digest);
+        let source = self.source(command, Capability::Digest);
         let (Some(source), Some(system), 2..) = (source, &self.servers.described, instances.len()) else {
             return Ok(None);
         };

@@ -3,7 +3,7 @@
 use super::record::Step;
 use super::replicas::Patience;
 use super::{Auditor, Runner, Stop, list};
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::command::one_line;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ impl Auditor<'_> {
     /// `None` if nothing reports them.
     pub(super) fn compare_members(&self, runner: &mut Runner<'_>) -> Result<Option<Step>, Stop> {
         let command = self.plan.audit_table().and_then(|table| table.members.as_ref());
-        let source = self.source(command, Extension::Members);
+        let source = self.source(command, Capability::Members);
         let (Some(source), Some(system)) = (source, &self.servers.described) else { return Ok(None) };
         let mut patience = Patience::new(runner.now());
         let mut last = None;

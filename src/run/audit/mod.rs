@@ -35,7 +35,6 @@ use super::live::LiveCluster;
 use crate::files::EARLY_VIOLATION;
 use crate::plan::{AuditSpec, TrialSpec};
 use elenchus_core::LocalFuture;
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::DescribedSystem;
@@ -79,7 +78,7 @@ pub(super) struct Auditor<'t> {
 #[derive(Clone, Copy)]
 enum Source<'t> {
     Command(&'t UserCommand),
-    Client(Extension),
+    Client(Capability),
 }
 
 /// Why the audit has no result.
@@ -155,7 +154,7 @@ impl<'t> Auditor<'t> {
     }
 
     /// The campaign's command, or else a client that has this capability and connects to the audited instances.
-    fn source(&self, command: Option<&'t UserCommand>, question: Extension) -> Option<Source<'t>> {
+    fn source(&self, command: Option<&'t UserCommand>, question: Capability) -> Option<Source<'t>> {
         let cluster = self.plan.cluster.as_ref()?;
         let is_connected = self.plan.audited_instances().iter().all(|instance| cluster.has_clients(instance));
         let client = (is_connected && cluster.client.offers(question)).then_some(Source::Client(question));

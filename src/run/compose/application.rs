@@ -10,7 +10,7 @@ use std::ops::Range;
 
 impl<'m> Service<'m> {
     /// The names and the fixed addresses by which other services can reach it.
-    pub fn host_names(self) -> impl Iterator<Item = &'m str> {
+    pub(crate) fn host_names(self) -> impl Iterator<Item = &'m str> {
         let networks = entries(&self.keys["networks"]).map(|(_, network)| network);
         let of_networks =
             networks.flat_map(|it| items(&it["aliases"]).chain([&it["ipv4_address"]])).map(text);
@@ -27,7 +27,7 @@ impl<'m> Service<'m> {
     }
 
     /// The first port on which the file says that it listens.
-    pub fn first_port(self) -> Option<u16> {
+    pub(crate) fn first_port(self) -> Option<u16> {
         let exposed = items(&self.keys["expose"]).filter_map(|port| text(port).split('/').next());
         self.ports().map(|(_, target)| target).chain(exposed).find_map(|port| port.parse().ok())
     }
@@ -44,12 +44,12 @@ pub(crate) fn host_of(url: &str) -> Option<Range<usize>> {
 
 impl Model {
     /// Whether a service is one of these workers.
-    pub fn is_worker(service: Service<'_>, workers: &[NodeId]) -> bool {
+    pub(crate) fn is_worker(service: Service<'_>, workers: &[NodeId]) -> bool {
         service.nodes().iter().any(|name| workers.contains(&NodeId::new(name)))
     }
 
     /// Whether the service shares a namespace or its volumes with another one, so that its container must stay.
-    pub fn is_entangled(&self, service: Service<'_>) -> bool {
+    pub(crate) fn is_entangled(&self, service: Service<'_>) -> bool {
         const NAMESPACES: [&str; 3] = ["network_mode", "pid", "ipc"];
         let joins = NAMESPACES.iter().any(|key| service.shares_namespace(key).is_some());
         let is_joined = |other: Service<'_>| {

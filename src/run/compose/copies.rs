@@ -65,7 +65,7 @@ impl Model {
     }
 
     /// Whether a trial can find data that is not its own in a place that it writes to.
-    pub fn has_earlier_data(&self) -> bool {
+    pub(crate) fn has_earlier_data(&self) -> bool {
         !self.writable_places().is_empty()
     }
 

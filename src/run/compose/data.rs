@@ -12,7 +12,7 @@ use std::path::Path;
 
 impl Model {
     /// Checks that the nodes can have the trial's disk faults, upgrade and data check.
-    pub fn check_data(&self, plan: &TrialSpec) -> Result<(), Cause> {
+    pub(crate) fn check_data(&self, plan: &TrialSpec) -> Result<(), Cause> {
         let Some(description) = &plan.cluster else { return Ok(()) };
         let listed = description.compose.as_ref().map_or(&[][..], |compose| &compose.data);
         let mut upgraded_images = BTreeSet::new();
@@ -44,7 +44,7 @@ impl Model {
     }
 
     /// The path of the volume whose files the faults of a node may change. `listed` is `cluster.compose.data`.
-    pub fn data_directory(&self, service: Service<'_>, listed: &[String]) -> Result<String, Cause> {
+    pub(crate) fn data_directory(&self, service: Service<'_>, listed: &[String]) -> Result<String, Cause> {
         let mut volumes = self.volumes(service);
         let is_listed =
             |mount: &Mount<'_>| listed.iter().any(|path| Path::new(path) == Path::new(mount.target));

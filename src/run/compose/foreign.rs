@@ -17,7 +17,12 @@ pub(crate) enum OtherTrials {
 impl Model {
     /// Refuses a trial that would share a name on a network, or data, with a container that exists already. `file` is
     /// the compose file.
-    pub async fn check_alone(&self, engine: &Engine, file: &Path, trials: OtherTrials) -> Result<(), Cause> {
+    pub(crate) async fn check_alone(
+        &self,
+        engine: &Engine,
+        file: &Path,
+        trials: OtherTrials,
+    ) -> Result<(), Cause> {
         for service in self.services() {
             let sources =
                 items(&service.keys["volumes_from"]).filter_map(|it| text(it).strip_prefix("container:"));

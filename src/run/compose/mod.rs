@@ -38,7 +38,7 @@ pub(crate) use resolved::{image_ids, resolved};
 use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, entries};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::Compose;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -51,7 +51,7 @@ pub(crate) fn check_faults(model: &Model, plans: &[TrialSpec]) -> Result<Vec<Str
     plans.iter().try_for_each(|plan| model.check_application(plan))?;
     let mut warnings = Vec::from_iter(model.check_tmpfs(description, plans.iter().any(storage::kills))?);
     let has_ipv6 = entries(&model.root["networks"]).any(|(_, network)| network["enable_ipv6"] == "true");
-    if has_ipv6 && plans.iter().any(|plan| plan.has_fault(FaultName::Packets)) {
+    if has_ipv6 && plans.iter().any(|plan| plan.has_fault(FaultKind::Packets)) {
         warnings.push("`packets` affects only IPv4, and the compose file enables IPv6".into());
     }
     Ok(warnings)

@@ -162,14 +162,14 @@ impl Model {
     }
 
     /// The service of a node.
-    pub fn service_of(&self, node: &NodeId) -> Result<Service<'_>, Cause> {
+    pub(crate) fn service_of(&self, node: &NodeId) -> Result<Service<'_>, Cause> {
         let name = node.node().to_string();
         let service = self.services().find(|service| service.nodes().contains(&name));
         Ok(service.ok_or_else(|| format!("the compose file has no service for {node}"))?)
     }
 
     /// The IPv4 addresses that the file gives a service.
-    pub fn addresses_of(&self, service: &str) -> Vec<Ipv4Addr> {
+    pub(crate) fn addresses_of(&self, service: &str) -> Vec<Ipv4Addr> {
         let networks = entries(&self.root["services"][service]["networks"]);
         networks.filter_map(|(_, network)| text(&network["ipv4_address"]).parse().ok()).collect()
     }
@@ -240,17 +240,17 @@ impl<'m> Service<'m> {
     }
 
     /// The mode in `network_mode` or `pid`, if that leaves it without its own namespace.
-    pub fn shares_namespace(self, key: &str) -> Option<&'m str> {
+    pub(crate) fn shares_namespace(self, key: &str) -> Option<&'m str> {
         self.key(key).split(':').next().filter(|mode| ["host", "none", "service", "container"].contains(mode))
     }
 
     /// Whether Compose builds its image if that is missing.
-    pub fn is_built(self) -> bool {
+    pub(crate) fn is_built(self) -> bool {
         !self.keys["build"].is_null()
     }
 
     /// Whether nothing suggests that it keeps running.
-    pub fn may_be_one_shot(self) -> bool {
+    pub(crate) fn may_be_one_shot(self) -> bool {
         let is_kept_running = matches!(self.key("restart"), "always" | "unless-stopped");
         !is_kept_running && ["healthcheck", "ports", "expose"].iter().all(|key| self.keys[key].is_null())
     }

@@ -6,7 +6,7 @@ use crate::plan::TrialSpec;
 use elenchus_core::fault::Limit;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{entries, items, text};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
 use regex_automata::meta::Regex;
 use serde_json::Value;
@@ -73,10 +73,10 @@ fn is_in_memory(options: &Value) -> bool {
 /// Whether the plan has a fault that ends the processes of a container.
 pub(super) fn kills(plan: &TrialSpec) -> bool {
     let mut planned = plan.schedule.iter().map(|timed| &timed.fault).chain(plan.scenario_faults());
-    plan.has_fault(FaultName::Kill)
+    plan.has_fault(FaultKind::Kill)
         || plan.stops_nodes()
         || plan.changes_files()
-        || plan.nemesis.contains(&FaultName::Resources.into())
+        || plan.nemesis.contains(&FaultKind::Resources)
         || planned.any(|it| matches!(it.mode(), Some(Limit::Memory { .. })))
 }
 
@@ -107,7 +107,7 @@ impl Model {
 
     /// Refuses to kill a node whose data is in memory: a correct system would lose writes. Returns a warning about the
     /// other `tmpfs` mounts of nodes, since a configuration file may put data there.
-    pub fn check_tmpfs(
+    pub(crate) fn check_tmpfs(
         &self,
         description: &ClusterDescription,
         kills: bool,

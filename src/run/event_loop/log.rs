@@ -148,9 +148,9 @@ impl Log {
 
     /// An event of the nemesis, or an observation.
     pub(super) fn entry(&mut self, time: Time, entry: &Entry) {
-        let call = Call { f: entry.f, key: None, value: Value::Nil };
+        let call = Call { f: "", key: None, value: Value::Nil };
         let event = self.event(time, Process::NEMESIS, Kind::Info, &call);
-        self.line(EventRef { value: &entry.value, error: entry.error.as_ref(), ..event });
+        self.line(EventRef { f: entry.f, value: &entry.value, error: entry.error.as_ref(), ..event });
     }
 
     fn event<'c>(&self, time: Time, process: Process, kind: Kind, call: &'c Call) -> EventRef<'c> {

@@ -24,9 +24,8 @@ pub(super) use requests::FaultRequests;
 pub(super) use retries::ReadRetries;
 
 use elenchus_core::access::Access;
-use elenchus_core::fault::{FaultId, Proof};
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::fault_log;
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, OptionalRequest, What};
 use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::{Cause, Outcome};
@@ -35,7 +34,6 @@ use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::workload::Vocabulary;
 use elenchus_core::world::{Note, Wake, World};
-use elenchus_nemeses::Definition;
 use elenchus_nemeses::schedule::{FaultSchedule, FaultStep};
 use requests::FaultRequest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,11 +111,9 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     /// The functions that the workload declares as writes.
     writes: Option<Vec<String>>,
     faults: BTreeMap<FaultId, Pending>,
-    names: BTreeMap<FaultId, &'static str>,
+    names: BTreeMap<FaultId, String>,
     unhealed: BTreeSet<FaultId>,
     batch: Vec<Order<V::Op>>,
-    /// The results of faults that the world does not have.
-    refused: Vec<Wake<V::Ret>>,
     /// Whether operations are recorded and shown to the observer.
     records: bool,
     /// Whether the user interrupted the trial while faults were healed. The next phase then ends at once.
@@ -147,7 +143,7 @@ enum Pending {
 /// An action of the world, which is executed after the history is written.
 enum Order<O> {
     Invoke(Slot, Process, O),
-    Inject(FaultId, FaultSpec),
+    Inject(FaultId, Fault),
     Heal(FaultId),
 }
 
@@ -184,7 +180,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             names: BTreeMap::new(),
             unhealed: BTreeSet::new(),
             batch: Vec::new(),
-            refused: Vec::new(),
+
             records: true,
             is_interrupted: false,
             lost_host: None,
@@ -198,7 +194,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     }
 
     /// The same runner, which follows this schedule beside the generator of its first phase.
-    pub fn with_faults(mut self, schedule: FaultSchedule) -> Self {
+    pub(crate) fn with_faults(mut self, schedule: FaultSchedule) -> Self {
         self.schedule = Some(schedule);
         self
     }
@@ -435,7 +431,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     }
 
     /// Whether all faults are healed.
-    pub fn has_no_faults(&self) -> bool {
+    pub(crate) fn has_no_faults(&self) -> bool {
         self.faults.is_empty() && self.unhealed.is_empty()
     }
 
@@ -443,7 +439,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         if self.open.iter().all(Option::is_none) && self.faults.is_empty() {
             return None;
         }
-        match self.refused.pop().unwrap_or_else(|| self.world.wait(Some(Time::ZERO))) {
+        match self.world.wait(Some(Time::ZERO)) {
             Wake::Timeout => None,
             wake => Some(wake),
         }
@@ -481,9 +477,8 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 Next::Done => return Ok(None),
                 Next::Wait(until) => return Ok(Some(until)),
                 Next::Invoke(slot, Action::Client(op)) => self.invoke(slot, op, now, generator)?,
-                Next::Invoke(_, Action::Inject(id, fault)) => self.inject(id, fault.into(), now, generator),
+                Next::Invoke(_, Action::Inject(id, fault)) => self.inject(id, fault, now, generator),
                 Next::Invoke(_, Action::Heal(id)) => self.heal(id, now, generator),
-                Next::Invoke(_, Action::Log(text)) => self.observer.told(&text),
             }
         }
     }
@@ -514,29 +509,13 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         Ok(())
     }
 
-    fn inject(
-        &mut self,
-        id: FaultId,
-        fault: FaultSpec,
-        now: Time,
-        generator: &mut dyn Generator<V::Op, V::Ret>,
-    ) {
-        let name = self.static_name(&fault);
-        self.log.entry(now, &fault_log::encode_inject_spec(id, name, &fault));
-        self.names.insert(id, name);
+    fn inject(&mut self, id: FaultId, fault: Fault, now: Time, generator: &mut dyn Generator<V::Op, V::Ret>) {
+        self.log.entry(now, &fault_log::encode_inject(id, &fault));
+        self.names.insert(id, fault.name().to_owned());
         self.faults.insert(id, Pending::Injecting(now + self.limits.fault));
-        self.observer.injects(id, name);
-        if let Some(standard) = fault.standard() {
-            self.show(Context::NEMESIS, Process::NEMESIS, What::Inject(id, standard.clone()), now, generator);
-        }
+        self.observer.injects(id, fault.name());
+        self.show(Context::NEMESIS, Process::NEMESIS, What::Inject(id, fault.clone()), now, generator);
         self.batch.push(Order::Inject(id, fault));
-    }
-
-    /// A log entry takes a static name, so the name of a command is leaked, once for each trial.
-    fn static_name(&self, fault: &FaultSpec) -> &'static str {
-        let known = || self.names.values().copied().find(|name| *name == fault.name());
-        let builtin = Some(Definition::of(fault).name).filter(|name| *name == fault.name());
-        builtin.or_else(known).unwrap_or_else(|| fault.name().to_owned().leak())
     }
 
     fn heal(&mut self, id: FaultId, now: Time, generator: &mut dyn Generator<V::Op, V::Ret>) {
@@ -557,11 +536,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         for order in self.batch.drain(..) {
             match order {
                 Order::Invoke(slot, process, op) => self.world.invoke(slot, process, op),
-                Order::Inject(id, fault) => {
-                    if let Err(cause) = self.world.inject_spec(id, fault) {
-                        self.refused.push(Wake::Injected(id, Err(cause)));
-                    }
-                }
+                Order::Inject(id, fault) => self.world.inject(id, fault),
                 Order::Heal(id) => self.world.heal(id),
             }
         }
@@ -639,9 +614,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         }
         self.faults.insert(id, Pending::InForce);
         if let (Some(retries), Ok(proof)) = (&mut self.retries, &proof) {
-            retries.injected(id, self.names[&id], proof);
+            retries.injected(id, &self.names[&id], proof);
         }
-        self.log.entry(now, &fault_log::encode_injected(id, self.names[&id], &proof));
+        self.log.entry(now, &fault_log::encode_injected(id, &self.names[&id], &proof));
         self.requests.iter().for_each(|requests| requests.answer(id, &proof));
         self.show(Context::NEMESIS, Process::NEMESIS, What::Injected(id, proof), now, generator);
     }
@@ -663,7 +638,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         } else {
             self.unhealed.remove(&id);
         }
-        self.log.entry(now, &fault_log::encode_healed(id, self.names[&id], &proof));
+        self.log.entry(now, &fault_log::encode_healed(id, &self.names[&id], &proof));
         self.requests.iter().for_each(|requests| requests.answer(id, &proof));
         self.show(Context::NEMESIS, Process::NEMESIS, What::Healed(id, proof), now, generator);
     }

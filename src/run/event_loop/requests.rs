@@ -1,7 +1,6 @@
 //! Faults that someone outside the event loop asks for, and waits for.
 
-use elenchus_core::fault::{FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -11,7 +10,7 @@ use tokio::sync::oneshot;
 type Answer = (FaultId, Result<Proof, Cause>);
 
 pub(super) enum FaultRequest {
-    Inject(FaultSpec),
+    Inject(Fault),
     Heal(FaultId),
 }
 
@@ -34,7 +33,7 @@ impl FaultRequests {
     }
 
     /// A fault must be healed even if its injection fails.
-    pub async fn inject(&self, fault: FaultSpec) -> Result<Answer, &'static str> {
+    pub async fn inject(&self, fault: Fault) -> Result<Answer, &'static str> {
         self.ask(FaultRequest::Inject(fault)).await
     }
 

@@ -1,7 +1,6 @@
 use super::*;
 use elenchus_core::event::Kind;
-use elenchus_core::fault::Fault;
-use elenchus_core::fault::Target;
+use elenchus_core::fault::{Fault, FaultAction, Target};
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
@@ -135,7 +134,7 @@ fn ops(list: &[i64]) -> List {
 }
 
 fn kill() -> Fault {
-    Fault::Kill { nodes: Target::Nodes(NodeId::numbered(1)) }
+    FaultAction::Kill { nodes: Target::Nodes(NodeId::numbered(1)) }.into()
 }
 
 const LIMITS: Limits = Limits { operation: Duration::from_millis(100), fault: Duration::from_millis(50) };

@@ -1,14 +1,13 @@
 //! Refuses the faults that would harm a pod's data or its neighbours, or make a correct system look broken.
 
 use super::Selected;
-use crate::plan::operations::stop;
-use crate::plan::{TrialSpec, delete_pod};
+use crate::plan::TrialSpec;
 use elenchus_core::fault::Target;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{items, text};
 use elenchus_host::kubernetes::Pod;
+use elenchus_nemeses::FaultKind;
 use elenchus_nemeses::target::Reach;
-use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::Kubernetes;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -26,16 +25,15 @@ pub(crate) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
             "it has `{shared}`, so faults would reach its whole machine; leave it out of the selector"
         ));
     }
-    let is_stopped = may_affect(plan, &stop(), instance.role());
+    let is_stopped = may_affect(plan, &FaultKind::Stop, instance.role());
     if is_stopped && let Some(why) = obstacle_to_stop(selected, plan) {
         return refuse(format!(
             "{why}, so `stop` would not end its server as Kubernetes does; use `delete-pod`"
         ));
     }
-    let is_killed = is_stopped
-        || is_upgraded(selected, plan)
-        || may_affect(plan, &FaultName::Kill.into(), instance.role());
-    let is_deleted = may_affect(plan, &delete_pod(), instance.role());
+    let is_killed =
+        is_stopped || is_upgraded(selected, plan) || may_affect(plan, &FaultKind::Kill, instance.role());
+    let is_deleted = may_affect(plan, &FaultKind::DeletePod, instance.role());
     let keeps_data = group.stateless || has_data_volume(pod, &server.container, &group.disposable);
     if (is_killed || is_deleted) && !keeps_data {
         return refuse(format!(
@@ -122,9 +120,9 @@ pub(crate) async fn check_order(
     plans: &[TrialSpec],
 ) -> Result<(), Cause> {
     let all = Vec::from_iter(pods.iter().map(|it| &it.pod));
-    let mut deleters = vec![delete_pod()];
+    let mut deleters = vec![FaultKind::DeletePod];
     if settings.skip_back_off {
-        deleters.extend([FaultName::Kill.into(), stop()]);
+        deleters.extend([FaultKind::Kill, FaultKind::Stop]);
     }
     let is_at_risk = |it: &&Selected<'_>| {
         plans.iter().any(|plan| {

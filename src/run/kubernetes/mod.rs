@@ -13,7 +13,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
 use elenchus_host::docker::text;
 use elenchus_host::kubernetes::{Kubectl, Pod, PodContainer, Sidecars};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::{Kubernetes, Pods};
 
 pub(crate) const GUIDE: &str = "docs/guides/kubernetes.md";
@@ -79,15 +79,16 @@ fn server(pod: &Pod, group: &Pods) -> Result<String, String> {
 
 /// The sidecars that these trials need.
 pub(crate) fn sidecars(settings: &Kubernetes, plans: &[TrialSpec]) -> Sidecars {
-    let has =
-        |faults: &[FaultName]| faults.iter().any(|fault| plans.iter().any(|plan| plan.has_fault(*fault)));
+    let has = |faults: &[FaultKind]| {
+        faults.iter().any(|fault| plans.iter().any(|plan| plan.has_fault(fault.clone())))
+    };
     let heals = plans.iter().flat_map(|plan| plan.command_faults.values()).any(|fault| fault.heal.is_some());
     Sidecars {
         image: settings.sidecar_image.clone(),
-        network: has(&[FaultName::Partition, FaultName::Packets]),
+        network: has(&[FaultKind::Partition, FaultKind::Packets]),
         processes: heals
             || plans.iter().any(TrialSpec::stops_nodes)
-            || has(&[FaultName::Kill, FaultName::Pause, FaultName::Clock]),
+            || has(&[FaultKind::Kill, FaultKind::Pause, FaultKind::Clock]),
     }
 }
 

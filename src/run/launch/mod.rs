@@ -121,7 +121,7 @@ pub(crate) fn on_testbed(
     let request = TestbedRequest {
         isolation: trial.isolation,
         nodes: &trial.nodes,
-        limits_resources: trial.has_fault(elenchus_nemeses::FaultName::Resources),
+        limits_resources: trial.has_fault(elenchus_nemeses::FaultKind::Resources),
         port_base: trial.port_base,
         has_other_users: trial.has_other_users(),
         outside,

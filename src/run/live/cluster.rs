@@ -22,16 +22,16 @@ use crate::run::earlier_logs::EarlierLogs;
 use crate::run::log_lines::AwaitedLines;
 use crate::run::private_tmp;
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::Upgrades;
-use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts};
+use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts, Upgrades};
 use elenchus_core::crash_point::{CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{
-    ClockFault, DiskFault, FAULT_TIMEOUT, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault, Proof,
+    CONNECTIONS, ClockFault, ConnectionFault, DELETE_POD, DiskFault, FAULT_TIMEOUT, Fault, FaultId,
+    FileDamage, Lie, Limit, Link, Loss, PacketFault, Proof,
 };
-use elenchus_core::fault_spec::{CONNECTIONS, ConnectionFault, FaultSpec};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
+use elenchus_core::threads::{Holds, THREADS};
 use elenchus_host::local;
 use elenchus_host::machines::{Machines, NodeAction, NodeEffect};
 use elenchus_host::redirect::Redirects;
@@ -227,6 +227,15 @@ impl LiveCluster {
         system.invocation(command, instance, &[], &BTreeMap::new())?.run(&*host, directory, limit).await
     }
 
+    /// Remembers where a fault of this kind has hit the instance, for its proof.
+    fn keep_place(&self, kind: &str, instance: &NodeId, effect: &NodeEffect) {
+        if let NodeEffect::CrashPoints { reached: Some(place), .. } | NodeEffect::Described(_, place) = effect
+            && !place.is_empty()
+        {
+            self.reached.borrow_mut().insert((kind.to_owned(), instance.clone()), place.clone());
+        }
+    }
+
     /// Adds to the proof of a healed fault where it hit.
     fn name_points(&self, kind: &str, mut proof: Proof) -> Proof {
         let mut reached = self.reached.borrow_mut();
@@ -266,12 +275,12 @@ impl LiveCluster {
     }
 
     /// Records every new leader from now on.
-    pub fn record_leaders(&self, record: RecordNote) {
+    pub(crate) fn record_leaders(&self, record: RecordNote) {
         self.seen.start_recording(record);
     }
 
     /// Records every exit and restart, also those during startup.
-    pub fn record_exits(&self, record: RecordNote) {
+    pub(crate) fn record_exits(&self, record: RecordNote) {
         self.notes.start_recording(record);
     }
 
@@ -286,7 +295,7 @@ impl LiveCluster {
     }
 
     /// Forgets an earlier exit of the node, so that [`LiveCluster::died`] returns the next one.
-    pub fn forget_death(&self, node: &NodeId) {
+    pub(crate) fn forget_death(&self, node: &NodeId) {
         self.dead.borrow_mut().remove(node);
     }
 
@@ -355,7 +364,7 @@ impl LiveCluster {
     }
 
     /// As [`LiveCluster::leaders`], but asks only these instances.
-    pub async fn leaders_among(&self, instances: &[NodeId]) -> Result<Vec<NodeId>, Cause> {
+    pub(crate) async fn leaders_among(&self, instances: &[NodeId]) -> Result<Vec<NodeId>, Cause> {
         let leaders = leaders::find(&self.system, instances, Duration::ZERO).await?;
         for (node, term) in &leaders {
             self.seen.record_leader(node, *term);
@@ -422,7 +431,7 @@ impl LiveCluster {
     }
 
     /// Kills all nodes, also paused ones.
-    pub async fn stop_all(&self) {
+    pub(crate) async fn stop_all(&self) {
         let ended = self.instances.iter().map(|node| {
             let (machines, node) = (self.machines.clone(), node.clone());
             tokio::task::spawn_local(async move { machines.act(&node, NodeAction::Kill).await })
@@ -589,33 +598,47 @@ impl Cluster for LiveCluster {
         Box::pin(async move { self.machines.act(node, NodeAction::Limit(limit)).await?.affected() })
     }
 
-    fn set_condition<'a>(
+    fn arm_crash_point<'a>(
         &'a self,
         node: &'a NodeId,
-        kind: &'a str,
-        fault: Option<FaultSpec>,
+        point: Option<CrashPoint>,
+        files: Option<String>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
-        self.outages.set(Outage::Impaired(node.clone(), kind.into()), fault.is_some());
+        self.outages.set(Outage::Impaired(node.clone(), CRASH_POINT.into()), point.is_some());
         Box::pin(async move {
-            let point = fault.as_ref().and_then(|fault| fault.mode::<CrashPoint>());
-            let fault = fault.map(|fault| self.tried_points.aim_at_others(fault));
-            let effect = self.machines.act(node, NodeAction::Other(kind.into(), fault)).await?;
+            let aimed = point.clone().map(|point| self.tried_points.aim_at_others(point));
+            let effect = self.machines.act(node, NodeAction::CrashPoint(aimed, files)).await?;
             if let NodeEffect::CrashPoints { reached, learnt } = &effect {
                 self.record_points(node, reached.as_ref(), learnt);
             }
-            if let NodeEffect::CrashPoints { reached: Some(place), .. } | NodeEffect::Described(_, place) =
-                &effect
-                && !place.is_empty()
-            {
-                self.reached.borrow_mut().insert((kind.to_owned(), node.clone()), place.clone());
-            }
-            if kind == CRASH_POINT {
-                let was_reached = matches!(effect, NodeEffect::CrashPoints { reached: Some(_), .. });
-                self.processes.replace_point(node, point, was_reached);
-                self.record_undone(node).await?;
-            }
+            self.keep_place(CRASH_POINT, node, &effect);
+            let was_reached = matches!(effect, NodeEffect::CrashPoints { reached: Some(_), .. });
+            self.processes.replace_point(node, point, was_reached);
+            self.record_undone(node).await?;
             effect.affected()
         })
+    }
+
+    fn hold_threads<'a>(
+        &'a self,
+        node: &'a NodeId,
+        holds: Option<Holds>,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), THREADS.into()), holds.is_some());
+        Box::pin(async move {
+            let effect = self.machines.act(node, NodeAction::Threads(holds)).await?;
+            self.keep_place(THREADS, node, &effect);
+            effect.affected()
+        })
+    }
+
+    fn delete_pod<'a>(
+        &'a self,
+        node: &'a NodeId,
+        phase: FaultPhase,
+    ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), DELETE_POD.into()), phase == FaultPhase::Inject);
+        Box::pin(async move { self.machines.act(node, NodeAction::DeletePod(phase)).await?.affected() })
     }
 
     fn shut_down<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
@@ -704,7 +727,7 @@ impl Cluster for LiveCluster {
     fn confirm<'a>(
         &'a self,
         id: FaultId,
-        fault: &'a FaultSpec,
+        fault: &'a Fault,
         phase: FaultPhase,
         proof: Proof,
     ) -> LocalFuture<'a, Proof> {

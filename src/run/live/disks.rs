@@ -5,7 +5,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::local::IsolationMode;
 use elenchus_host::machines::{DataFolder, Disks};
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use std::path::PathBuf;
 
 /// The data directories of a planned trial; none if no fault needs them.
@@ -13,7 +13,7 @@ pub(in crate::run) fn data_folders(
     plan: &TrialSpec,
     system: &dyn System,
 ) -> Result<Vec<(NodeId, DataFolder)>, String> {
-    if !plan.needs_disks() && !plan.has_fault(FaultName::Damage) {
+    if !plan.needs_disks() && !plan.has_fault(FaultKind::Damage) {
         return Ok(Vec::new());
     }
     let folder = |(nth, node): (usize, &NodeId)| {
@@ -29,7 +29,7 @@ pub(in crate::run) fn data_folder(plan: &TrialSpec, nth: usize, path: PathBuf) -
         path,
         ails: plan.needs_disks(),
         strictness: plan.strict_disk,
-        is_damaged: plan.has_fault(FaultName::Damage),
+        is_damaged: plan.has_fault(FaultKind::Damage),
         seed: plan.seed.stream("harm").nth(nth as u64),
     }
 }

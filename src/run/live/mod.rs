@@ -18,10 +18,7 @@ pub(super) use cluster::exits::REMOTE_SIZE_LIMIT;
 pub(crate) use cluster::shutdown::DURING_SHUTDOWN;
 pub(crate) use cluster::strict_disk::UNSEEN_CALLS;
 pub(super) use disks::{data_folder, data_folders, local_disks};
-#[doc(hidden)]
-pub use elenchus_host::machines::{
-    DataFolder, Disks, LocalMachines, Machines, NodeAction, NodeCondition, NodeEffect,
-};
+pub use elenchus_host::machines::Machines;
 
 pub(crate) use outages::{OUTAGE_FIELD, UNAVAILABLE_FIELD};
 pub(crate) use watch::{LOG_BYTES_FIELD, UPTIME_FIELD};
@@ -33,7 +30,6 @@ use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId, Proof};
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::{NodeId, Process, Slot};
 use elenchus_core::time::Time;
@@ -190,26 +186,6 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
             .collect()
     }
 
-    fn spawn_injection(&mut self, id: FaultId, fault: FaultSpec) {
-        log::debug!("fault {}: injecting {}", id.0, fault.name());
-        let of_workers =
-            self.of_workers.clone().filter(|(_, workers)| is_at_workers(&fault, workers.instances()));
-        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
-        let observed = self.cluster.clone();
-        let injection = self.tasks.spawn_local(async move {
-            let proof = match nemesis {
-                Some((nemesis, cluster)) => nemesis.inject_spec(&*cluster, id, &fault).await,
-                None => Err("this system does not support faults".into()),
-            };
-            if let (Some(cluster), Ok(proof)) = (observed, &proof) {
-                cluster.seen.injected(id, &proof.nodes);
-            }
-            log_fault(id, "injected", &proof);
-            let _ = wake.send(Wake::Injected(id, proof));
-        });
-        self.injections.insert(id, injection);
-    }
-
     pub(super) fn recorder(&self) -> RecordNote {
         let wake = self.wake.clone();
         Box::new(move |note| {
@@ -235,12 +211,23 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
     }
 
     fn inject(&mut self, id: FaultId, fault: Fault) {
-        self.spawn_injection(id, fault.into());
-    }
-
-    fn inject_spec(&mut self, id: FaultId, fault: FaultSpec) -> Result<(), Cause> {
-        self.spawn_injection(id, fault);
-        Ok(())
+        log::debug!("fault {}: injecting {}", id.0, fault.name());
+        let of_workers =
+            self.of_workers.clone().filter(|(_, workers)| is_at_workers(&fault, workers.instances()));
+        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
+        let observed = self.cluster.clone();
+        let injection = self.tasks.spawn_local(async move {
+            let proof = match nemesis {
+                Some((nemesis, cluster)) => nemesis.inject(&*cluster, id, &fault).await,
+                None => Err("this system does not support faults".into()),
+            };
+            if let (Some(cluster), Ok(proof)) = (observed, &proof) {
+                cluster.seen.injected(id, &proof.nodes);
+            }
+            log_fault(id, "injected", &proof);
+            let _ = wake.send(Wake::Injected(id, proof));
+        });
+        self.injections.insert(id, injection);
     }
 
     fn heal(&mut self, id: FaultId) {

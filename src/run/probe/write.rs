@@ -56,7 +56,7 @@ impl ProbeWrite {
                 Capability::Watch => Request::Publish { key, value },
                 Capability::Decide => Request::Cas { key, from: Value::Nil, to: value },
                 Capability::Lock => Request::Lock { key, ttl: time, wait: time },
-                Capability::Peek | Capability::Fencing => return None,
+                _ => return None,
             };
             Some(ProbeWrite {
                 kind: Kind::of(&model)?,

@@ -22,13 +22,12 @@ use elenchus_core::client::Connector;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
-use elenchus_core::threads::THREADS;
 use elenchus_host::docker::{
     ContainerRelay, DockerMachines, Image, Member, NodeContainer, Project, ServiceContainer,
 };
 use elenchus_host::local::outside::Outside;
 use elenchus_host::signals::Listening;
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::Ready;
 use elenchus_systems::described::{DescribedSystem, Placement};
 use futures_util::future::join;
@@ -184,10 +183,10 @@ impl Created {
         containers: Vec<NodeContainer>,
         services: Vec<ServiceContainer>,
     ) -> Result<Rc<DockerMachines>, Cause> {
-        let has_sidecars = [FaultName::Partition, FaultName::Packets, FaultName::Clock]
+        let has_sidecars = [FaultKind::Partition, FaultKind::Packets, FaultKind::Clock]
             .into_iter()
             .any(|it| plan.has_fault(it))
-            || plan.has_fault(THREADS.parse::<FaultKind>()?)
+            || plan.has_fault(FaultKind::Threads)
             || plan.stops_nodes()
             // Any fault may be requested.
             || plan.application.is_some();

@@ -12,6 +12,7 @@ use crate::run::interrupt::{Stop, announce};
 use crate::run::live::{LiveCluster, LiveWorld, local_disks};
 use crate::run::shutdown::Collector;
 use crate::run::site::{MakeSystem, Site};
+use crate::run::snapshot::Snapshot;
 use crate::run::startup::SystemConnector;
 use elenchus_core::client::Connector;
 use elenchus_core::process::NodeId;
@@ -20,6 +21,7 @@ use elenchus_host::local::LocalTestbed;
 use elenchus_host::machines::{LocalMachines, Machines};
 use elenchus_systems::exec;
 use elenchus_systems::proxy::ConnectionProxy;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -56,7 +58,9 @@ impl RunningTestbed for Local {
         let (system, described): (Rc<dyn System>, _) = match (self.make, &trial.plan.cluster) {
             (None, Some(description)) => {
                 let system = described::system(description, &trial.plan, &testbed, trial.folder);
-                let system = Rc::new(trial.adopt(system.map_err(Failed::Setup)?)?);
+                let restored =
+                    restore_servers(trial.folder).map_err(|error| Failed::Setup(error.to_string()))?;
+                let system = Rc::new(trial.adopt(system.map_err(Failed::Setup)?.with_installed(restored))?);
                 (system.clone(), Some(system))
             }
             (make, _) => {
@@ -144,6 +148,11 @@ impl RunningTestbed for Local {
         }
         Ok(())
     }
+}
+
+/// The instances that start from the snapshot of the trial's hunt.
+fn restore_servers(trial: &Path) -> std::io::Result<BTreeSet<NodeId>> {
+    Snapshot::of(trial)?.map_or(Ok(BTreeSet::new()), |snapshot| snapshot.restore_servers(trial))
 }
 
 /// The nodes of a system without a description, each of which listens on one address.

@@ -20,7 +20,7 @@ use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, json};
 use elenchus_core::verdict::Verdict;
 use elenchus_core::world::World;
-use elenchus_nemeses::FaultName;
+use elenchus_nemeses::FaultKind;
 use elenchus_reference::bug::{Bugs, UnknownBug};
 use elenchus_reference::consensus::Settings;
 use elenchus_reference::protocol::Peer;
@@ -242,7 +242,7 @@ struct TraceObserver {
 impl TraceObserver {
     fn new(plan: &TrialSpec) -> TraceObserver {
         let consensus = Consensus::new();
-        let forgets = plan.has_fault(FaultName::Damage);
+        let forgets = plan.has_fault(FaultKind::Damage);
         let consensus = if forgets { consensus.with_forgetful_disks() } else { consensus };
         TraceObserver { consensus, names: TraceNames::of(&plan.nodes), ..TraceObserver::default() }
     }

@@ -23,7 +23,7 @@ use elenchus_host::agent::AgentMachines;
 use elenchus_host::local::journal::Journal;
 use elenchus_host::signals::Listening;
 use elenchus_host::ssh::{HostedInstance, HostsError, SshTestbed};
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, Placement};
 use std::error::Error;
@@ -76,7 +76,7 @@ impl RunningTestbed for Ssh {
         let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
         let hosts = self.hosts.insert(Rc::new(hosts));
-        let limits_resources = trial.plan.has_fault(FaultName::Resources);
+        let limits_resources = trial.plan.has_fault(FaultKind::Resources);
         let started = hosts.start_agents(limits_resources, !names_shared_memory(&trial.plan));
         let Some(lines) = unless_stopped(runtime, &mut stop, started)? else {
             return Ok(false);
@@ -281,8 +281,7 @@ async fn adopt_nodes(
     let agents = hosts.machines().await?;
     let mut unsupported = hosts.unsupported_faults(&agents, &faults)?;
     if let Some(why) = hosts.network().ambiguity() {
-        let by_sender =
-            host_network::BY_SENDER.map(FaultKind::from).into_iter().filter(|fault| faults.contains(fault));
+        let by_sender = host_network::BY_SENDER.into_iter().filter(|fault| faults.contains(fault));
         unsupported
             .extend(by_sender.map(|fault| (fault.clone(), format!("`{fault}` is not possible: {why}"))));
     }

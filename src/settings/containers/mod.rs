@@ -99,12 +99,12 @@ impl Containers {
     }
 
     /// Whether this role runs `{binary}`. Its server is listed first.
-    pub fn is_main_role(&self, role: &str) -> bool {
+    pub(crate) fn is_main_role(&self, role: &str) -> bool {
         self.server.first().is_some_and(|server| server.role.as_deref() == Some(role))
     }
 
     /// A remark about the vendor's image of a role, to end a message with.
-    pub fn vendor_hint(&self, role: Option<&str>) -> String {
+    pub(crate) fn vendor_hint(&self, role: Option<&str>) -> String {
         match self.server(role).map(|server| (&server.image, &server.source)) {
             Some((Some(image), None)) => format!("; the vendor's image is {image}"),
             Some((Some(image), Some(source))) => format!("; the vendor's image is {image}, {source}"),

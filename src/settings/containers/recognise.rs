@@ -75,7 +75,7 @@ impl Known {
     }
 
     /// The system whose name a container has, or has as a word of its image. That alone proves nothing.
-    pub fn resembling(container: &str, image: &str) -> Option<&'static str> {
+    pub(crate) fn resembling(container: &str, image: &str) -> Option<&'static str> {
         let words = image_words(image);
         let has_name = |known: &&Known| {
             let mut names = known.containers.server.first().into_iter().flat_map(|server| &server.names);
@@ -89,12 +89,12 @@ impl Known {
     }
 
     /// Whether its servers form no cluster by default.
-    pub fn is_single_server(&self) -> bool {
+    pub(crate) fn is_single_server(&self) -> bool {
         self.nodes == Some(1)
     }
 
     /// The role that clients connect to, if it has roles.
-    pub fn client_role(&'static self) -> Option<&'static str> {
+    pub(crate) fn client_role(&'static self) -> Option<&'static str> {
         let mut roles = self.cluster["role"].as_object()?.iter();
         roles.find(|(_, role)| role["clients"] == true).map(|(name, _)| name.as_str())
     }

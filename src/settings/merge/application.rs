@@ -6,6 +6,7 @@ use crate::settings::layers::{self, Table};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use crate::settings::{Campaign, CampaignError, Faults, dropped_keys, fields};
+use elenchus_core::call_fault::Action;
 use serde_json::json;
 
 /// The keys that choose random faults. With `schedule`, they are all that ask for faults.
@@ -19,7 +20,7 @@ pub(super) struct Adapted {
 }
 
 impl Source {
-    /// Adds the command and the workers of the command line. If there is a command, removes what belongs to the workload
+    /// Adds the command, the set-up and the workers of the command line. If there is a command, removes what belongs to the workload
     /// of a known system or of the file, with its faults.
     pub(super) fn adapt_to_application(
         &self,
@@ -70,12 +71,38 @@ impl Source {
             flags.nemesis = Some(Faults::Named(Vec::new()));
             removed.extend(DRAWING_KEYS.map(str::to_owned));
         }
+        let has_other_faults =
+            fields::SCHEDULE.is_set(table) || flags.nemesis != Some(Faults::Named(Vec::new()));
+        if !has_other_faults && variant.name.is_none() {
+            self.use_fewest_nodes(table, selection);
+        }
         removed.retain(|key| of_file.contains(key) && !selection.is_up);
         let reason = "the command replaces the campaign's workload; ask for faults with --nemesis";
         Ok(Some(Adapted {
             flags,
             left_out: dropped_keys::sentence(removed.iter().map(String::as_str), reason),
         }))
+    }
+
+    /// Gives a known system as few nodes as it can have, if the trial's only faults are at calls.
+    ///
+    /// In any other trial, the command may ask for `elenchus fault kill leader` or `pause n2`. `--nodes` is applied
+    /// later, and so remains in the command that repeats the trial.
+    fn use_fewest_nodes(&self, table: &mut Table, selection: &Selection) {
+        let call_faults = fields::CALL_FAULTS.get(table);
+        let has_failover = call_faults.iter().flatten().any(|fault| fault.action == Action::Failover);
+        let is_at_calls = selection.is_hunt || call_faults.is_some();
+        let may_need_more =
+            has_failover || fields::ON_DEMAND.is_set(table) || fields::SINGLE_NODES.is_set(table);
+        let position = fields::NODES.value(table).map(|nodes| nodes.span().start);
+        let is_of_entry = position.is_some_and(|at| self.file_at(at).is_some() && !self.is_in_file(at));
+        if is_at_calls && is_of_entry && !may_need_more {
+            let fewest = fields::NODES_MIN.get(table).unwrap_or(1);
+            // The key keeps its position, so that `plan` still names the entry as its origin.
+            if let Some(nodes) = fields::NODES.value_mut(table) {
+                *nodes.get_mut() = layers::from_json(&json!(fewest));
+            }
+        }
     }
 
     /// Adds the workers and the variables from a compose file, unless the user has others of those names.
@@ -114,6 +141,11 @@ fn add_flags(table: &mut Table, selection: &Selection, services: &[String]) -> R
         return Err(CampaignError::Invalid(
             "--worker: a worker needs a command to test it: add `-- COMMAND`".into(),
         ));
+    } else if selection.setup.is_some() && !fields::APPLICATION_COMMAND.is_set(table) {
+        return Err(CampaignError::Invalid("--setup: it prepares for a command: add `-- COMMAND`".into()));
+    }
+    if let Some(setup) = &selection.setup {
+        fields::APPLICATION_SETUP.set(table, setup.clone());
     }
     let is_taken = |key: &str| {
         let is_service = services.iter().any(|name| key.rsplit('.').next() == Some(name));

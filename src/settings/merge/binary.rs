@@ -2,6 +2,7 @@
 
 use crate::settings::layers::{self, Table};
 use crate::settings::{Campaign, CampaignError, fields};
+use elenchus_nemeses::FaultKind;
 use elenchus_nemeses::upgrade;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -14,7 +15,14 @@ pub(super) fn fill(campaign: &mut Table, found: Option<&str>, directory: &Path) 
     let candidates = fields::PROGRAMS.get(campaign).unwrap_or_default();
     let Some(first) = candidates.first() else { return };
     add_replacements(campaign, directory);
-    let fill = |text: &str| with_binary(text, found.unwrap_or(first));
+    let binary = found.unwrap_or(first);
+    let fill = |text: &str| match &candidates[..] {
+        // Stored settings and reduced campaigns have the path itself.
+        [old] if old.starts_with('/') && old != binary => {
+            with_binary(&moved(text, [old, binary], directory), binary)
+        }
+        _ => with_binary(text, binary),
+    };
     let fill_in = |value: Option<&mut layers::Value>| value.map(|value| layers::map_strings(value, &fill));
     fill_in(fields::CLUSTER.value_mut(campaign));
     fill_in(fields::REQUIRES.value_mut(campaign));
@@ -28,6 +36,32 @@ fn with_binary(text: &str, binary: &str) -> String {
         Some((directory, _)) => layers::fill(&text, "{bindir}", directory),
         None => layers::fill(&layers::fill(&text, "{bindir}/", ""), "{bindir}", "."),
     }
+}
+
+/// Replaces the path of the `old` program, and of each file beside it that the `new` one has beside it too. Its directory
+/// as a whole is replaced unless it is that of the `campaign`.
+fn moved(text: &str, [old, new]: [&str; 2], campaign: &Path) -> String {
+    let is_of_name = |c: char| c.is_alphanumeric() || "._+-".contains(c);
+    let Some(((old_directory, old_name), (new_directory, _))) =
+        old.rsplit_once('/').zip(new.rsplit_once('/'))
+    else {
+        return text.into();
+    };
+    let mut parts = text.split(old_directory);
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    for rest in parts {
+        let is_inside_path = result.ends_with(is_of_name) || rest.starts_with(is_of_name);
+        let name =
+            rest.strip_prefix('/').map(|path| path.split(|c| !is_of_name(c)).next().unwrap_or_default());
+        result += &match name {
+            _ if is_inside_path => format!("{old_directory}{rest}"),
+            Some(name) if name == old_name => format!("{new}{}", &rest[1 + name.len()..]),
+            Some(name) if Path::new(new_directory).join(name).exists() => format!("{new_directory}{rest}"),
+            None if Path::new(old_directory) != campaign => format!("{new_directory}{rest}"),
+            _ => format!("{old_directory}{rest}"),
+        };
+    }
+    result
 }
 
 /// A new image may have its program elsewhere, and its own name tells the two versions apart.
@@ -76,6 +110,31 @@ pub(super) fn select_upgrade(campaign: &mut Campaign) -> Result<(), CampaignErro
     }
     let unlisted = "--upgrade-to: also choose the other faults with --nemesis, which may be `none`";
     let others = campaign.nemesis.as_ref().ok_or(CampaignError::Invalid(unlisted.into()))?;
-    campaign.nemesis = Some(others.with(upgrade::kind()));
+    campaign.nemesis = Some(others.with(FaultKind::Upgrade));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_program_takes_the_place_of_the_old_one_and_of_the_files_beside_both() {
+        let release = tempfile::tempdir().unwrap();
+        std::fs::write(release.path().join("init"), "").unwrap();
+        let new = release.path().join("db2").display().to_string();
+        for (text, campaign, expected) in [
+            ("exec /opt/db --config=/opt/db.conf", "/srv", "exec NEW/db2 --config=/opt/db.conf"),
+            (
+                "/opt/init; /opt/client.py /optional /var/opt/db",
+                "/srv",
+                "NEW/init; /opt/client.py /optional /var/opt/db",
+            ),
+            ("bin_dir: /opt", "/srv", "bin_dir: NEW"),
+            ("cd /opt", "/opt", "cd /opt"),
+        ] {
+            let expected = expected.replace("NEW", &release.path().to_string_lossy());
+            assert_eq!(moved(text, ["/opt/db", &new], Path::new(campaign)), expected);
+        }
+    }
 }

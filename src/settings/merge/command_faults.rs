@@ -4,7 +4,7 @@ use crate::settings::fields::{self, FAULT_LIBRARY, FAULT_LIST, NEMESIS, SCENARIO
 use crate::settings::layers::{self, Table, Value};
 use crate::settings::vary::Vary;
 use crate::settings::{Campaign, Faults};
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_nemeses::FaultKind;
 use serde_json::json;
 use toml::Spanned;
 use toml::de::DeValue;
@@ -25,7 +25,7 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
         let has_all = !matches!(flags.nemesis.as_ref().unwrap_or(&faults), Faults::Named(_));
         // `all` includes membership changes if the cluster describes them even without this table.
         let is_implied =
-            has_all && name == FaultName::Membership.as_str() && fields::MEMBERSHIP.table(&written).is_some();
+            has_all && name == FaultKind::Membership.as_str() && fields::MEMBERSHIP.table(&written).is_some();
         let mut uses = [NEMESIS, SCHEDULE, SCENARIO].into_iter().filter_map(|field| field.value(&written));
         let is_used = is_drawn
             || is_implied
@@ -107,7 +107,7 @@ fn has_command(definitions: Option<&Table>, name: &str) -> bool {
 /// Returns the flags with the same change.
 pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign, vary: &mut Vary) -> Campaign {
     let mut flags = flags.clone();
-    let built_in_later = FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. }));
+    let built_in_later = FaultKind::builtin().filter(FaultKind::may_clash_with_command);
     for name in built_in_later.map(String::from) {
         if !has_command(NEMESIS.table(table), &name) && !has_command(FAULT_LIBRARY.table(table), &name) {
             continue;

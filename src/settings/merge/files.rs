@@ -100,8 +100,9 @@ impl Source {
 /// Refuses the flags that change `[cluster]` if the campaign has none.
 fn require_cluster(table: &Table, selection: &Selection) -> Result<(), CampaignError> {
     let sets_servers = selection.set.iter().any(|setting| Setting::is_of_servers(&setting.path));
-    let needs_cluster =
-        |flag: &str| flag != "--variant" && flag != "--worker" && (flag != "--set" || sets_servers);
+    let needs_cluster = |flag: &str| {
+        !["--variant", "--setup", "--worker"].contains(&flag) && (flag != "--set" || sets_servers)
+    };
     match selection.flags().into_iter().find(|(flag, _)| needs_cluster(flag)) {
         Some((flag, _)) if !fields::CLUSTER.is_set(table) => {
             let what =

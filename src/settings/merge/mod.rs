@@ -2,6 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `combination` | joins several known systems into one cluster |
 //! | `relocation` | adapts a campaign to the testbed that its upper layers choose |
 //! | `files` | merges the known system, the variant, the file and `--set` |
 //! | `flags` | adds the other flags, and reads the result |
@@ -10,6 +11,7 @@
 
 mod application;
 mod binary;
+mod combination;
 mod command_faults;
 mod files;
 mod flags;
@@ -17,7 +19,10 @@ mod relocation;
 #[cfg(test)]
 mod tests;
 
+pub(super) use combination::Member;
+
 use super::about::Variant;
+use super::catalogue::Unpacked;
 use super::containers::{Containers, OWN_SETTINGS, images};
 use super::layers::{self, Table};
 use super::selection::Selection;
@@ -60,6 +65,7 @@ impl Source {
         flags: &Campaign,
         binary: Option<&str>,
     ) -> Result<Merged, CampaignError> {
+        self.check_combination(selection, flags)?;
         let variant = self.chosen_variant(selection)?;
         let Files { mut table, relocation, left_out, mut vary, containers } =
             self.merge_files(&variant, selection)?;
@@ -96,7 +102,7 @@ impl Source {
             campaign.server.get_or_insert_default().dropped.push(sentence);
         }
         campaign.is_up = selection.is_up;
-        let system = self.entry.iter().map(|entry| ("--system", entry.name().to_owned()));
+        let system = self.entry.iter().map(|entry| ("--system", entry.name()));
         let selected = system.chain(selection.flags()).collect();
         let keys = stored_keys(&table, &campaign, binary, relocation);
         campaign.document = Document { keys, inherited, selected, command: selection.command.clone() }.into();
@@ -158,7 +164,7 @@ impl Source {
         let overrides =
             variant.about.as_ref().and_then(|own| own.overrides.as_ref()).unwrap_or(&about.overrides);
         Some(Server {
-            system: self.entry.as_ref().map(|entry| entry.name().to_owned()),
+            system: self.entry.as_ref().map(Unpacked::name),
             variant: variant.name.map(str::to_owned),
             summary: about.summary.clone(),
             overrides: if running::is_external(table) { Vec::new() } else { overrides.clone() },

@@ -284,3 +284,94 @@ fn an_image_drops_only_the_audit_commands_of_a_known_system_and_lists_them() {
         crate::check::checks::course::not_run(&plan).is_none_or(|verdict| !verdict.why.contains("digest"))
     );
 }
+
+const SWEPT: &str = "--set 'application.command=[\"true\"]' --set application.call-faults=[]";
+
+fn variable(trial: &TrialSpec, name: &str) -> String {
+    serde_json::json!(trial.application.as_ref().unwrap().env[name]).to_string()
+}
+
+#[test]
+fn several_systems_are_named_in_any_way_and_their_trial_can_be_repeated() {
+    let both = repeated(&format!("--system postgres --system redis {SWEPT}"));
+    assert!(both.starts_with("--system postgres,redis --set") && !both.contains("--nodes"), "{both}");
+    for text in ["system = ['postgres', 'redis']", "system = 'postgres,redis'"] {
+        let trial = with_file(text, |file| trial(&format!("{file} {SWEPT}"))).unwrap();
+        assert_eq!(
+            serde_json::json!(trial.instances()),
+            serde_json::json!(["postgres/postgres", "redis/server"])
+        );
+        assert!(!trial.can_fail_over() && !trial.again.contains("--system"), "{}", trial.again);
+    }
+}
+
+#[test]
+fn every_known_system_can_be_planned_beside_another() {
+    for entry in crate::settings::catalogue::with_servers() {
+        let other = if entry.name == "redis" { "postgres" } else { "redis" };
+        let systems = format!("{other},{}", entry.name);
+        let trial = trial(&format!("--system {systems} {SWEPT}")).expect(&systems);
+        assert_eq!(trial.cluster.unwrap().systems(), [other, entry.name].into());
+    }
+}
+
+#[test]
+fn the_first_system_gets_a_variable_that_two_set() {
+    let trial = trial(&format!("--system postgres,mysql {SWEPT}")).unwrap();
+    for (name, system) in [("DATABASE_URL", "postgres"), ("POSTGRES_URL", "postgres"), ("MYSQL_URL", "mysql")]
+    {
+        let url = variable(&trial, name);
+        assert!(url.contains(&format!("{{first.{system}:{system}")), "{name}: {url}");
+    }
+}
+
+#[test]
+fn what_several_systems_cannot_have_is_refused() {
+    let at_call =
+        |keys: &str| format!("postgres,redis --set 'application.call-faults=[{{ call = \"GET\", {keys} }}]'");
+    for (flags, error) in [
+        ("redis,redis".into(), "`redis` is listed twice"),
+        ("postgresql,redis".into(), "use `postgres`"),
+        ("bundled,redis".into(), "only known systems can be combined"),
+        ("s3,redis".into(), "`s3` stands for a running server"),
+        ("mysql,galera".into(), "both would replace `localhost:3306`"),
+        ("patroni,etcd".into(), "both run `etcd`"),
+        ("patroni,nats".into(), "both need several nodes"),
+        ("postgres,redis --variant sentinel".into(), "variant: applies only to a single system"),
+        ("postgres,redis --binary /bin/true".into(), "--binary: applies only"),
+        ("postgres,redis --nodes 3".into(), "--nodes: applies only"),
+        ("postgres,redis --set nodes=3".into(), "nodes: applies only"),
+        ("postgres,redis --nemesis partition".into(), "use `connections`"),
+        (at_call("action = \"reset\", server = \"mysql\""), "use `postgres` or `redis` or `http`"),
+        (at_call("action = \"restart\", server = \"http\""), "cannot stop an HTTP service"),
+        (at_call("action = \"failover\""), "several nodes of a single system"),
+    ] {
+        let flags: String = flags;
+        let refusal =
+            trial(&format!("--system {flags} --set 'application.command=[\"true\"]'")).expect_err(&flags);
+        assert!(refusal.contains(error), "{flags}: {refusal}");
+    }
+    assert!(trial("--system postgres,redis").unwrap_err().contains("a workload tests one system at a time"));
+}
+
+#[test]
+fn a_trial_with_call_faults_has_one_node_unless_something_asks_for_more() {
+    let failover = "--set 'application.call-faults=[{ action = \"failover\", call = \"GET\" }]'";
+    for (flags, nodes) in [
+        (format!("--system etcd {SWEPT}"), 1),
+        (format!("--system rabbitmq {SWEPT}"), 1),
+        (format!("--system nats {SWEPT}"), 3),
+        (format!("--system etcd {SWEPT} --nodes 3"), 3),
+        (format!("--system etcd {SWEPT} --set nodes=3"), 3),
+        (format!("--system etcd {SWEPT} --variant set"), 3),
+        (format!("--system etcd {SWEPT} {failover}"), 3),
+        // Its command may request a fault at any node.
+        ("--system etcd --set 'application.command=[\"true\"]'".into(), 3),
+    ] {
+        let first = trial(&flags).expect(&flags);
+        let again = trial(first.again.strip_prefix("elenchus test ").unwrap()).expect(&first.again);
+        assert_eq!([first.nodes.len(), again.nodes.len()], [nodes; 2], "{flags}");
+    }
+    let of_file = with_file("system = 'etcd'\nnodes = 3", |file| trial(&format!("{file} {SWEPT}")));
+    assert_eq!(of_file.unwrap().nodes.len(), 3);
+}

@@ -272,7 +272,7 @@ fn is_same_bug(one: &str, other: &str, all: &BySignature<'_>) -> bool {
 impl Finding<'_> {
     /// Its trials that lacked the very fault that its cause names and only had a similar one, or whose loss no
     /// experiment has seen without faults. That casts no doubt on a crash, whose signature identifies it.
-    pub fn trials_with_other_faults(&self, rows: &Rows, explanations: &[Explanation]) -> Vec<&Row> {
+    pub(crate) fn trials_with_other_faults(&self, rows: &Rows, explanations: &[Explanation]) -> Vec<&Row> {
         let loss = self.explanation.filter(|explanation| wrong_data(&explanation.cause.signature).is_some());
         let Some(loss) = loss else { return Vec::new() };
         let was_tried =

@@ -1,22 +1,38 @@
 //! The faults that a sweep can try at the recorded calls, and those without which it is incomplete.
 
 use super::recorded::Sightings;
-use elenchus_core::application_call::{ApplicationCall, Occurrence, Sender, UNKNOWN_PROTOCOL};
+use super::scopes::{Placement, Readiness, Scopes};
+use crate::check::observers::call_faults::Scope;
+use elenchus_core::application_call::{ApplicationCall, Change, Occurrence, Sender, UNKNOWN_PROTOCOL};
 use elenchus_core::call_fault::{Action, CallFault, Reply};
 use elenchus_core::command_run::COMMAND;
 use elenchus_core::origin::Role;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// The last occurrence of a call that gets every fault.
-pub(super) const OCCURRENCES_MAX: u64 = 20;
+/// The last occurrence of a call that gets every fault, if all trials run the whole suite.
+const REPEATS_MAX: u64 = 20;
 /// The last occurrence of a write from an unknown place that gets a fault.
-const UNATTRIBUTED_MAX: u64 = 200;
+const UNATTRIBUTED_MAX: u64 = 10_000;
 /// The fault that every write must have had. It leaves the caller in doubt about the outcome.
 const AT_EVERY_WRITE: Action = Action::LoseReply;
 
 /// One fault at one occurrence of a recorded call.
 pub(crate) struct Cell {
     pub fault: CallFault,
+    pub scope: Arc<Scope>,
+    pub readiness: Readiness,
+    /// The digest of the way through the code that leads to that occurrence, if it is the first on its way.
+    pub way: String,
     pub need: Need,
+    /// Whether it leads its kind of connection: of all calls there that can have its action, its own has the highest stake.
+    pub is_leading: bool,
+    pub stake: Stake,
+    /// Whether another way through the code leads to the same call, and comes first.
+    pub is_further_way: bool,
+    /// Whether a test sends it itself, although the application has code of its own.
+    pub is_of_test: bool,
     pub is_of_startup: bool,
 }
 
@@ -32,6 +48,27 @@ pub(crate) enum Need {
     Optional,
 }
 
+/// What a fault at a call can harm, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stake {
+    Data(Change),
+    /// A worker takes its work by this call.
+    Work,
+}
+
+impl Stake {
+    /// Whether each call with this stake needs the fault. Some test a connection rather than a call, and
+    /// all that break one look alike to a read, or to a transaction that they roll back.
+    fn needs(self, action: Action) -> bool {
+        match action {
+            Action::LoseReply | Action::DelayReply | Action::Http503 => true,
+            Action::Silence | Action::Outage | Action::Failover | Action::ReadOnly | Action::Http429 => false,
+            Action::KillCaller | Action::Conflict => self > Stake::Data(Change::None),
+            Action::LoseRequest | Action::Reset | Action::Restart => self > Stake::Data(Change::Uncommitted),
+        }
+    }
+}
+
 /// Which calls get faults.
 #[derive(Clone, Copy)]
 pub(crate) struct Aim {
@@ -43,16 +80,19 @@ impl Aim {
     pub fn of<'c>(calls: impl IntoIterator<Item = &'c ApplicationCall>) -> Aim {
         let mut senders =
             calls.into_iter().filter(|call| call.caller == COMMAND).flat_map(|call| &call.senders);
-        Aim {
-            has_only_tests: !senders.any(|sender| sender.role == Role::Application && sender.line.is_some()),
-        }
+        Aim { has_only_tests: !senders.any(|it| it.role == Role::Application && !it.frames.is_empty()) }
     }
 
     pub fn includes(self, call: &ApplicationCall, sender: &Sender) -> bool {
+        // No assertion writes. A framework may do all the work, as a generic view of Django does.
+        let is_writing_test = sender.role == Role::Test && sender.firsts.iter().any(Occurrence::is_write);
+        is_writing_test || self.is_main(call, sender)
+    }
+
+    /// Whether it is known to be the code under test. Most writes of a test only arrange its data.
+    fn is_main(self, call: &ApplicationCall, sender: &Sender) -> bool {
         match sender.role {
             Role::Application => true,
-            // No assertion writes. A framework may do all the work, as a generic view of Django does.
-            Role::Test if sender.firsts.iter().any(|first| first.is_write) => true,
             Role::Test => self.has_only_tests || call.caller != COMMAND,
             Role::Fixture => false,
         }
@@ -65,173 +105,252 @@ pub(super) struct Recorded<'s> {
     pub call: &'s ApplicationCall,
     sightings: &'s Sightings,
     aim: Aim,
+    /// The messages that get faults, with the most telling first.
+    targets: Vec<Target<'s>>,
+}
+
+/// The first message of one kind from one sender.
+struct Target<'s> {
+    sender: &'s Sender,
+    recorded: &'s Occurrence,
+    placement: Placement,
+}
+
+impl Target<'_> {
+    /// A statement that the recordings rolled back may commit in its own scope.
+    fn message(&self) -> &Occurrence {
+        self.placement.rehearsed.as_ref().unwrap_or(self.recorded)
+    }
+
+    fn can_have(&self, action: Action) -> bool {
+        let is_possible = !action.is_refusal() || self.message().refusals.contains(&action);
+        is_possible && action.is_at_request() == self.recorded.reply.is_none()
+    }
+}
+
+/// The cells of each call, with the one that is tried first at the beginning.
+pub(super) fn of_calls(calls: &[Recorded<'_>], actions: &[Action]) -> Vec<Vec<Cell>> {
+    let of_call = |call: &Recorded<'_>| Vec::from_iter(actions.iter().flat_map(|action| call.cells(*action)));
+    let mut all = Vec::from_iter(calls.iter().map(of_call));
+    let mut by_stake = Vec::from_iter(calls.iter().zip(&mut all));
+    by_stake.sort_by_cached_key(|(it, _)| {
+        (it.call.is_of_startup, it.is_of_tests(), Reverse(it.recorded_stake()))
+    });
+    let mut led = BTreeSet::new();
+    for (recorded, cells) in by_stake {
+        let ApplicationCall { caller, server, protocol, .. } = recorded.call;
+        for cell in cells.iter_mut().filter(|cell| recorded.always(cell.fault.reply) > 0) {
+            cell.is_leading = led.insert((caller, server, protocol, cell.fault.action));
+            if cell.is_leading && cell.need == Need::Optional {
+                cell.need = Need::Call;
+            }
+        }
+    }
+    all
 }
 
 impl<'s> Recorded<'s> {
-    pub fn all(calls: &'s [Sightings]) -> Vec<Recorded<'s>> {
+    pub fn all(calls: &'s [Sightings], scopes: &Scopes<'_>) -> Vec<Recorded<'s>> {
         let aim = Aim::of(calls.iter().flatten().flatten());
         let recorded = |sightings: &'s Sightings| {
-            Some(Recorded { call: sightings.iter().flatten().next()?, sightings, aim })
+            let call = sightings.iter().flatten().next()?;
+            let without_targets = Recorded { call, sightings, aim, targets: Vec::new() };
+            Some(Recorded { targets: without_targets.find_targets(scopes), ..without_targets })
         };
         calls.iter().filter_map(recorded).collect()
     }
 
-    /// The first cell is the one that is tried first.
-    pub fn cells(&self, action: Action) -> Vec<Cell> {
-        let kinds = if action.is_at_request() { vec![None] } else { Reply::ALL.map(Some).to_vec() };
-        let mut cells: Vec<Cell> = Vec::new();
-        let mut add = |fault: CallFault, need: Need| match cells.iter_mut().find(|cell| cell.fault == fault) {
-            Some(known) if known.need == Need::Optional => known.need = need,
-            Some(_) => {}
-            None => cells.push(Cell { fault, need, is_of_startup: self.call.is_of_startup }),
+    fn find_targets(&self, scopes: &Scopes<'_>) -> Vec<Target<'s>> {
+        let mut known = BTreeSet::new();
+        let mut senders = Vec::from_iter(self.senders().filter(|it| self.is_aimed_at(it)));
+        senders.retain(|sender| known.insert(&sender.path));
+        senders.sort_by_key(|it| {
+            (!it.firsts.iter().any(Occurrence::is_write), !self.aim.is_main(self.call, it))
+        });
+        let of_sender = |sender: &'s Sender| {
+            let mut firsts = Vec::from_iter(&sender.firsts);
+            firsts.sort_by_key(|it| {
+                (!it.is_write(), Reply::ALL.iter().position(|kind| it.reply == Some(*kind)))
+            });
+            let place = move |recorded| Target {
+                sender,
+                recorded,
+                placement: scopes.place(self.call, sender, recorded),
+            };
+            firsts.into_iter().map(place)
         };
-        let at = |reply, nth| CallFault {
-            reply,
-            nth,
-            ..CallFault::at(action, &self.call.caller, &self.call.name)
-        };
-        let mut first_need = Some(Need::Call);
-        let mut need_of = |reply| first_need.take_if(|_| self.always(reply) > 0).unwrap_or(Need::Optional);
+        senders.into_iter().flat_map(of_sender).collect()
+    }
 
-        for sender in self.targets() {
-            let firsts =
-                kinds.iter().flat_map(|kind| sender.firsts.iter().filter(|first| first.reply == *kind));
-            for first in firsts {
-                let fault = match self.in_test(sender, first) {
-                    Some((test, nth)) => CallFault { test: Some(test.clone()), ..at(first.reply, *nth) },
-                    None => at(first.reply, first.nth),
-                };
-                let is_due = first.is_write && action == AT_EVERY_WRITE;
-                let need = need_of(first.reply);
-                add(fault, if is_due { Need::Write } else { need });
+    fn is_aimed_at(&self, sender: &Sender) -> bool {
+        !sender.is_unchanged && self.aim.includes(self.call, sender)
+    }
+
+    fn can_have(&self, action: Action) -> bool {
+        match action {
+            Action::KillCaller => self.call.caller != COMMAND,
+            _ => !action.stops_server() || self.call.has_stoppable_server(),
+        }
+    }
+
+    fn cells(&self, action: Action) -> Vec<Cell> {
+        if !self.can_have(action) {
+            return Vec::new();
+        }
+        let targets = Vec::from_iter(self.targets.iter().filter(|target| target.can_have(action)));
+        let first = targets.iter().position(|target| self.always(target.recorded.reply) > 0);
+        let stake = self.stake(|target| target.message().change);
+        let mut cells = Vec::new();
+        for (position, target) in targets.iter().enumerate() {
+            let is_writer = target.sender.firsts.iter().any(Occurrence::is_write);
+            let is_main = self.aim.is_main(self.call, target.sender);
+            let need = match target.recorded.is_write() {
+                true if action == AT_EVERY_WRITE && (is_main || position == 0) => Need::Write,
+                _ if is_main && first == Some(position) && stake.needs(action) => Need::Call,
+                _ => Need::Optional,
+            };
+            if is_writer || action == AT_EVERY_WRITE || target.sender.path == targets[0].sender.path {
+                cells.push(self.cell(action, target, need, stake));
             }
         }
-        if self.senders().all(|sender| self.aim.includes(self.call, sender)) {
-            // The first occurrence has its cell already, unless the recording knows no senders.
-            let from = if self.senders().next().is_some() { 2 } else { 1 };
-            for &reply in &kinds {
-                let last = self.always(reply).clamp(1, OCCURRENCES_MAX).min(self.most(reply));
-                (from..=last).for_each(|nth| add(at(reply, nth), need_of(reply)));
-            }
+        cells.extend(self.later_cells(action, &targets, stake));
+        without_repetitions(cells)
+    }
+
+    fn cell(&self, action: Action, target: &Target<'_>, need: Need, stake: Stake) -> Cell {
+        let (test, nth) = match self.in_test(target) {
+            Some((test, nth)) => (Some(test.clone()), *nth),
+            None => (None, target.message().nth),
+        };
+        let reply = target.recorded.reply;
+        Cell {
+            fault: CallFault { test, reply, nth, ..CallFault::at_call(action, self.call) },
+            scope: target.placement.scope.clone(),
+            readiness: target.placement.readiness,
+            way: target.sender.path.clone(),
+            need,
+            is_leading: false,
+            stake,
+            is_further_way: target.sender.path != self.targets[0].sender.path,
+            is_of_test: !self.aim.is_main(self.call, target.sender),
+            is_of_startup: self.call.is_of_startup,
         }
-        for write in self.unattributed_writes().filter(|_| action == AT_EVERY_WRITE) {
-            let last = self.always(write.reply).min(UNATTRIBUTED_MAX);
-            (write.nth..=last).for_each(|nth| add(at(write.reply, nth), Need::Occurrence));
+    }
+
+    /// The recordings have counted the occurrences in the whole suite, so only that scope has these cells.
+    fn later_cells(&self, action: Action, targets: &[&Target<'_>], stake: Stake) -> Vec<Cell> {
+        let has_only_targets = self.senders().all(|sender| self.is_aimed_at(sender));
+        let mut kinds = BTreeSet::new();
+        let mut cells = Vec::new();
+        for target in targets.iter().filter(|target| target.placement.scope.is_whole()) {
+            let Occurrence { reply, nth: first, .. } = *target.recorded;
+            let (need, last) = if action == AT_EVERY_WRITE && self.is_unattributed_write(target) {
+                (Need::Occurrence, UNATTRIBUTED_MAX)
+            } else if has_only_targets && kinds.insert(reply) {
+                (Need::Optional, REPEATS_MAX)
+            } else {
+                continue;
+            };
+            for nth in first + 1..=self.always(reply).min(last) {
+                let cell = self.cell(action, target, need, stake);
+                cells.push(Cell {
+                    fault: CallFault { test: None, nth, ..cell.fault },
+                    way: String::new(),
+                    ..cell
+                });
+            }
         }
         cells
     }
 
+    fn is_of_tests(&self) -> bool {
+        self.targets.iter().all(|target| !self.aim.is_main(self.call, target.sender))
+    }
+
+    /// It stays the same throughout a sweep.
+    fn recorded_stake(&self) -> Stake {
+        self.stake(|target| target.recorded.change)
+    }
+
+    fn stake(&self, change_of: impl Fn(&Target<'_>) -> Change) -> Stake {
+        let ApplicationCall { requests, values, empty, errors, pushes, .. } = *self.call;
+        let waits_or_polls = requests > values + empty + errors || empty > 0;
+        let brings_work = pushes > 0 || values > 0 && waits_or_polls;
+        if self.call.caller != COMMAND && !self.call.is_of_startup && brings_work {
+            return Stake::Work;
+        }
+        Stake::Data(self.targets.iter().map(change_of).max().unwrap_or_default())
+    }
+
     /// Whether it may write from unknown places more often than a sweep tries.
     pub fn has_too_many_writes(&self) -> bool {
-        self.unattributed_writes().any(|write| self.always(write.reply) > UNATTRIBUTED_MAX)
+        let mut writes = self.targets.iter().filter(|target| self.is_unattributed_write(target));
+        writes.any(|write| self.always(write.recorded.reply) > UNATTRIBUTED_MAX)
     }
 
     /// Whether only fixtures and assertions send it.
     pub fn is_spared(&self) -> bool {
-        self.senders().next().is_some() && self.targets().is_empty()
+        self.senders().all(|sender| !self.aim.includes(self.call, sender))
     }
 
-    /// The first line of the application that sends it.
-    pub fn line(&self) -> Option<&'s str> {
-        self.targets().into_iter().find_map(|sender| sender.line.as_deref())
+    /// The first line of the application that sends it, and how many others do.
+    pub fn lines(&self) -> Option<String> {
+        let mut lines = self.targets.iter().filter_map(|target| target.sender.frames.first());
+        let first = lines.next()?;
+        Some(match BTreeSet::from_iter(lines.filter(|line| *line != first)).len() {
+            0 => first.clone(),
+            others => format!("{first} and {others} more"),
+        })
     }
 
     fn senders(&self) -> impl Iterator<Item = &'s Sender> + use<'s> {
         self.sightings.iter().flatten().flat_map(|call| &call.senders)
     }
 
-    /// The senders that get faults, each once.
-    fn targets(&self) -> Vec<&'s Sender> {
-        let mut targets: Vec<&Sender> = Vec::new();
-        for sender in self.senders().filter(|sender| self.aim.includes(self.call, sender)) {
-            if targets.iter().all(|known| known.path != sender.path) {
-                targets.push(sender);
-            }
+    /// The test of a message and its number there, unless the recordings of the whole suite disagree about that test.
+    /// Names may have random parameters.
+    fn in_test<'t>(&self, target: &'t Target<'_>) -> Option<&'t (String, u64)> {
+        if self.call.caller != COMMAND {
+            return None;
         }
-        targets
+        let own = target.message().in_test.as_ref()?;
+        let is_agreed = || {
+            let senders = self.senders().filter(|other| other.path == target.sender.path);
+            let mut alike = senders.flat_map(|other| &other.firsts).filter(|it| it.is_like(target.recorded));
+            alike.all(|other| other.in_test.as_ref().is_some_and(|(test, _)| *test == own.0))
+        };
+        (!target.placement.scope.is_whole() || is_agreed()).then_some(own)
     }
 
-    /// The test of an occurrence and its number there, unless the recordings disagree about that test. Names may have
-    /// random parameters.
-    fn in_test<'o>(&self, sender: &Sender, first: &'o Occurrence) -> Option<&'o (String, u64)> {
-        let own = first.in_test.as_ref().filter(|_| self.call.caller == COMMAND)?;
-        let alike = self.senders().filter(|other| other.path == sender.path).flat_map(|other| &other.firsts);
-        let mut tests = alike.filter(|other| other.reply == first.reply && other.is_write == first.is_write);
-        tests.all(|other| other.in_test.as_ref().is_some_and(|(test, _)| *test == own.0)).then_some(own)
-    }
-
-    /// Nothing tells their occurrences apart, so each may be another write of the application. A worker's are taken for one
+    /// Nothing tells its occurrences apart, so each may be another write of the application. A worker's are taken for one
     /// loop, unless they could not be decoded.
-    fn unattributed_writes(&self) -> impl Iterator<Item = &'s Occurrence> + use<'s> {
-        let is_opaque = self.call.protocol == UNKNOWN_PROTOCOL;
-        let is_of_command = self.call.caller == COMMAND;
-        let is_unattributed = move |sender: &&Sender| sender.path.is_empty() && (is_opaque || is_of_command);
-        self.targets()
-            .into_iter()
-            .filter(is_unattributed)
-            .flat_map(|sender| &sender.firsts)
-            .filter(|first| first.is_write)
+    fn is_unattributed_write(&self, target: &Target<'_>) -> bool {
+        let is_not_loop = self.call.protocol == UNKNOWN_PROTOCOL || self.call.caller == COMMAND;
+        target.recorded.is_write() && target.sender.path.is_empty() && is_not_loop
     }
 
     /// How many messages of a kind every recording had.
     fn always(&self, kind: Option<Reply>) -> u64 {
-        self.counts(kind).min().unwrap_or(0)
+        let counts = self.sightings.iter().map(|call| call.as_ref().map_or(0, |call| call.messages(kind)));
+        counts.min().unwrap_or(0)
     }
+}
 
-    fn most(&self, kind: Option<Reply>) -> u64 {
-        self.counts(kind).max().unwrap_or(0)
+/// Of the cells with the same trial, keeps the first, with the need of any that is required.
+fn without_repetitions(cells: Vec<Cell>) -> Vec<Cell> {
+    let mut positions = BTreeMap::new();
+    let mut distinct: Vec<Cell> = Vec::new();
+    for cell in cells {
+        let key = (cell.fault.reply, cell.fault.nth, cell.fault.test.clone(), cell.scope.clone());
+        let position = *positions.entry(key).or_insert(distinct.len());
+        match distinct.get_mut(position) {
+            None => distinct.push(cell),
+            Some(known) if known.need == Need::Optional => known.need = cell.need,
+            Some(_) => {}
+        }
     }
-
-    fn counts(&self, kind: Option<Reply>) -> impl Iterator<Item = u64> {
-        self.sightings.iter().map(move |call| call.as_ref().map_or(0, |call| call.messages(kind)))
-    }
+    distinct
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// It has made a write with this number, which was the first in its test.
-    fn sender(role: Role, path: &str, nth: u64) -> Sender {
-        let in_test = (!path.is_empty()).then(|| (format!("test_{path}"), 1));
-        let firsts = vec![Occurrence { reply: Some(Reply::Value), is_write: true, nth, in_test }];
-        Sender { role, path: path.into(), line: (!path.is_empty()).then(|| "shop.py:1".into()), firsts }
-    }
-
-    /// The test and the number of each fault that a call with three replies must have.
-    fn required(action: Action, senders: Vec<Sender>) -> Vec<String> {
-        let call =
-            ApplicationCall { caller: COMMAND.into(), values: 3, senders, ..ApplicationCall::default() };
-        let calls = [vec![Some(call.clone()), Some(call)]];
-        let cells =
-            Recorded::all(&calls)[0].cells(action).into_iter().filter(|cell| cell.need != Need::Optional);
-        cells.map(|cell| format!("{} {}", cell.fault.test.unwrap_or_default(), cell.fault.nth)).collect()
-    }
-
-    #[test]
-    fn every_way_to_a_write_needs_a_fault_and_fixtures_get_none() {
-        let senders = || {
-            let roles = [(Role::Fixture, ""), (Role::Application, "b"), (Role::Application, "c")];
-            roles.into_iter().zip(1..).map(|((role, path), nth)| sender(role, path, nth)).collect()
-        };
-        assert_eq!(required(Action::LoseReply, senders()), ["test_b 1", "test_c 1"]);
-        assert_eq!(required(Action::Reset, senders()), ["test_b 1"]);
-        assert_eq!(required(Action::Reset, vec![sender(Role::Fixture, "", 1)]), [""; 0]);
-    }
-
-    #[test]
-    fn a_test_that_only_reads_is_the_application_only_if_there_is_no_other_code() {
-        let mut read = sender(Role::Test, "a", 1);
-        read.firsts[0].is_write = false;
-        let application = sender(Role::Application, "b", 2);
-        assert_eq!(required(Action::Reset, vec![read.clone()]), ["test_a 1"]);
-        assert_eq!(required(Action::Reset, vec![read, application.clone()]), ["test_b 1"]);
-        let write = sender(Role::Test, "a", 1);
-        assert_eq!(required(Action::LoseReply, vec![write, application]), ["test_a 1", "test_b 1"]);
-    }
-
-    #[test]
-    fn each_write_from_an_unknown_place_needs_a_fault() {
-        assert_eq!(required(Action::LoseReply, vec![sender(Role::Application, "", 1)]), [" 1", " 2", " 3"]);
-    }
-}
+mod tests;

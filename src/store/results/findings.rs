@@ -3,7 +3,7 @@
 use super::Found;
 use super::{Ending, Row, Rows, UNNAMED};
 use elenchus_checkers::recovery;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Row {
     /// What trials with the same cause probably share: their first checker that objected, and its class.
@@ -42,6 +42,20 @@ impl Row {
     /// Whether the violation that has this signature here belongs to that family.
     pub(crate) fn is_of_family(&self, signature: &str, family: Option<&str>) -> bool {
         family.is_some() && self.family_of(signature) == family
+    }
+
+    /// The signature of each separate violation.
+    pub(crate) fn signatures(&self) -> BTreeSet<String> {
+        self.findings().into_keys().collect()
+    }
+
+    /// Whether another run of its trial has shown the same. Timing may decide how a retried write fails its test.
+    pub(crate) fn recurs_in(&self, again: &Row) -> bool {
+        let is_related = |own: &String| {
+            let family = self.family_of(own);
+            again.signatures().iter().any(|other| other == own || again.is_of_family(other, family))
+        };
+        again.end == Ending::Invalid && self.signatures().iter().any(is_related)
     }
 
     /// The signature and the reason of each separate violation. Most trials have one.
@@ -117,4 +131,26 @@ fn never_audited(rows: &Rows) -> Vec<String> {
         *reason = reason.filter(|_| skipped.is_some());
     }
     checks.into_iter().filter_map(|(checker, why)| Some(format!("skipped: {checker}: {}", why?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_failure_is_a_recurrence_only_if_both_follow_the_same_retry() {
+        let of_family = |signature: &str, family: Option<&str>| {
+            let mut row = Row::example(Ending::Invalid, &[signature]);
+            row.found[0].signature = Some(signature.into());
+            row.found[0].family = family.map(Into::into);
+            row
+        };
+        let recurs = |own, other| {
+            of_family("command/false-error-00000001", own)
+                .recurs_in(&of_family("command/assertion-00000002", other))
+        };
+        assert!(recurs(Some("resent by command"), Some("resent by command")));
+        assert!(!recurs(Some("resent by command"), None));
+        assert!(!recurs(None, None));
+    }
 }

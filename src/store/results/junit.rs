@@ -44,6 +44,19 @@ impl TestCase {
         }
     }
 
+    /// A trial of `test` or `retest`, which has just ended.
+    pub fn of_test(campaign: &str, row: &Row) -> TestCase {
+        TestCase {
+            name: format!("{campaign}.{}", row.workload),
+            faults: None,
+            is_skipped: false,
+            why: row.account().into(),
+            remark: row.details.remarks.clone(),
+            signatures: row.details.signatures.clone(),
+            ..TestCase::of(campaign, row)
+        }
+    }
+
     /// The error of a campaign that stopped before all its trials had run.
     pub fn unfinished(campaign: &str, seed: u64, why: &str) -> TestCase {
         let (name, why) = (campaign.to_owned(), why.to_owned());

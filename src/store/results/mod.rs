@@ -11,17 +11,21 @@ pub(crate) mod index;
 pub(crate) mod junit;
 mod merge;
 mod recorded;
+pub(crate) mod scopes;
 mod shard;
 pub(crate) mod sweep;
+mod sweep_notes;
 
 pub use crate::terminal::Ending;
 pub(crate) use merge::results_in;
 pub use merge::{Merged, merge};
 pub use shard::Shard;
 
+use crate::check::confirmation::{self, Confirmation};
 use crate::check::observers::call_faults::Swept;
 use crate::check::observers::timing::Timing;
 use crate::files::Coverage;
+use crate::plan::TrialSpec;
 use crate::settings::Nodes;
 use crate::settings::quantity::Span;
 use elenchus_secrets as secrets;
@@ -148,7 +152,7 @@ pub(crate) fn spent_ms(rows: &Rows) -> u64 {
 }
 
 /// One trial that has ended.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Row {
     /// Its position among the campaign's trials, from 0.
@@ -240,13 +244,76 @@ pub struct Row {
     /// The number of terms with a leader, if the nodes' traces show it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<u64>,
+    /// Whether its series ended before it could be confirmed. It runs again when that resumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unconfirmed: bool,
+    /// What only `test` and `retest` show.
+    #[serde(skip)]
+    pub details: Details,
     /// The real time that it took, including the check, in milliseconds.
     pub ms: u64,
     /// The command that runs it again.
     pub again: String,
 }
 
+/// All that a trial's verdicts say, of which a campaign stores only the first.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Details {
+    /// Why it is not valid, with any crashes.
+    pub reasons: String,
+    /// Its crashes and warnings.
+    pub remarks: String,
+    pub signatures: Vec<String>,
+}
+
 impl Row {
+    /// The trial of this plan, as long as it has no verdict.
+    pub(crate) fn broken(trial: usize, plan: &TrialSpec, nemesis: String) -> Row {
+        Row {
+            trial,
+            workload: plan.workload.clone(),
+            nemesis,
+            seed: plan.seed.0,
+            end: Ending::Broken,
+            again: plan.again.clone(),
+            ..Row::default()
+        }
+    }
+
+    /// Whether it runs again when its series resumes.
+    pub(crate) fn is_provisional(&self) -> bool {
+        self.end == Ending::Broken || self.is_unconfirmed
+    }
+
+    /// Takes note of what further runs of its trial have shown.
+    pub(crate) fn confirm(&mut self, confirmation: Confirmation) {
+        let of_violations = self.found.iter_mut().flat_map(|found| &mut found.why);
+        for why in of_violations.chain([&mut self.why, &mut self.details.reasons]) {
+            *why = confirmation.qualify(why);
+        }
+        if confirmation.doubt().is_some() {
+            self.end = Ending::Unknown;
+        }
+        self.is_unconfirmed = confirmation.outcome == confirmation::Outcome::Unfinished;
+        if let Some(swept) = &mut self.sweep {
+            swept.has_recurred = confirmation.outcome == confirmation::Outcome::Recurred;
+        }
+    }
+
+    /// The same trial where no other can check progress for it.
+    pub(crate) fn alone(self) -> Row {
+        if self.lacks_progress { Row { end: Ending::Unknown, ..self } } else { self }
+    }
+
+    /// All that is to say about its result: its reasons, or the remarks on a valid trial.
+    pub(crate) fn account(&self) -> &str {
+        match self.end {
+            Ending::Valid => &self.details.remarks,
+            Ending::Broken => &self.why,
+            Ending::Unknown | Ending::Invalid => &self.details.reasons,
+        }
+    }
+
     /// A trial with this result, and violations that are given as `CHECKER/CLASS`.
     #[cfg(test)]
     pub(crate) fn example(end: Ending, found: &[&str]) -> Row {
@@ -375,6 +442,14 @@ impl Results {
         Ok(())
     }
 
+    /// Notes that a hunt has spent so much of its budget, by repeating its last result with that time.
+    pub fn note_spent(&mut self, ms: u64) -> Result<(), ResultsError> {
+        match self.rows.values().max_by_key(|row| row.spent_ms) {
+            Some(last) => self.add(Row { spent_ms: Some(ms), ..last.clone() }),
+            None => Ok(()),
+        }
+    }
+
     fn line(&mut self, value: &impl Serialize) -> Result<(), ResultsError> {
         crate::files::append_json(&self.file, value)
             .map_err(|error| ResultsError::File { path: self.path.clone(), error })
@@ -416,8 +491,8 @@ fn parse(path: &Path, text: &str) -> Result<(Option<Head>, Rows), ResultsError> 
                 let what = format!("the campaign has no trial {}", row.trial);
                 return Err(ResultsError::Line { path: path.into(), line: at + 1, what });
             }
-            // A broken trial is retried. No other result is ever replaced by a better one.
-            if rows.get(&row.trial).is_none_or(|known| known.end == Ending::Broken || known.end < row.end) {
+            // No other result is ever replaced by a better one.
+            if rows.get(&row.trial).is_none_or(|known| known.is_provisional() || known.end <= row.end) {
                 rows.insert(row.trial, row);
             }
         }
@@ -586,6 +661,20 @@ mod tests {
         let other = Head { first: "elenchus test --seed 2".into(), ..head() };
         let refused = Results::open(&folder, &other).unwrap_err().to_string();
         assert!(refused.contains("another campaign") && refused.contains("--seed 2"), "{refused}");
+    }
+
+    #[test]
+    fn an_unconfirmed_result_is_replaced_and_a_hunt_can_note_its_end_without_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let head = Head { budget: Some(Span(std::time::Duration::from_secs(9))), ..head() };
+        let mut results = Results::open(directory.path(), &head).unwrap();
+        results.add(Row { is_unconfirmed: true, ..row(0, Ending::Unknown) }).unwrap();
+        results.add(Row { spent_ms: Some(5_000), ..row(0, Ending::Valid) }).unwrap();
+        let planned =
+            || read(directory.path()).map(|(head, rows)| (rows[&0].end, head.planned(Shard::WHOLE, &rows)));
+        assert_eq!(planned().unwrap(), (Ending::Valid, 2));
+        results.note_spent(9_500).unwrap();
+        assert_eq!(planned().unwrap(), (Ending::Valid, 1));
     }
 
     #[test]

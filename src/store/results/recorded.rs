@@ -1,14 +1,16 @@
 //! The calls of a sweep's recordings, side by side. Comparing them shows which parts of a name are random.
 
-use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, Occurrence};
-use elenchus_core::call_fault::ANY;
+use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, Occurrence, Sender};
+use elenchus_core::call_fault::{ANY, Reply};
 use elenchus_systems::proxy::is_named;
 use std::collections::{BTreeMap, BTreeSet};
 
 const SEPARATORS: [char; 3] = [' ', ':', '/'];
+/// How the name of an SQL transaction's end begins.
+const COMMIT: &str = "COMMIT";
 
 /// One call in each recording; `None` where it did not occur.
-pub(super) type Sightings = Vec<Option<ApplicationCall>>;
+pub(crate) type Sightings = Vec<Option<ApplicationCall>>;
 
 /// A caller and a name.
 type Key<'c> = (&'c str, &'c str);
@@ -23,29 +25,70 @@ pub(super) fn compared(recordings: &[&[ApplicationCall]]) -> Vec<Sightings> {
             let fits =
                 |(caller, pattern): &&(&str, String)| *caller == call.caller && is_named(pattern, &call.name);
             let name = patterns.iter().find(fits).map_or(&call.name, |(_, pattern)| pattern);
-            let position = *positions.entry((&call.caller, name)).or_insert_with(|| {
+            let position = *positions.entry((&call.caller, &call.server, name)).or_insert_with(|| {
                 all.push(vec![None; recordings.len()]);
                 all.len() - 1
             });
-            let empty = || ApplicationCall {
-                caller: call.caller.clone(),
-                protocol: call.protocol.clone(),
-                name: name.clone(),
-                detail: call.detail.clone(),
-                is_of_startup: true,
-                ..ApplicationCall::default()
-            };
-            add(all[position][recording].get_or_insert_with(empty), call);
+            add(all[position][recording].get_or_insert_with(|| named_like(call, name)), call);
         }
     }
     all
+}
+
+/// A message of the recordings as it was in another run, whose `calls` these are.
+pub(super) fn find(
+    calls: &[ApplicationCall],
+    call: &ApplicationCall,
+    sender: &Sender,
+    message: &Occurrence,
+) -> Option<Occurrence> {
+    let is_pattern = call.name.contains(ANY);
+    let has_name =
+        |it: &ApplicationCall| it.name == call.name || is_pattern && is_named(&call.name, &it.name);
+    let mut sum = ApplicationCall::default();
+    calls
+        .iter()
+        .filter(|it| it.caller == call.caller && it.server == call.server && has_name(it))
+        .for_each(|it| add(&mut sum, it));
+    let same = sum.senders.into_iter().find(|it| (it.role, &it.path) == (sender.role, &sender.path))?;
+    same.firsts.into_iter().find(|first| first.is_like(message))
+}
+
+/// Adds the commits that only rehearsals have made. A runner may roll each test back unless it is selected.
+pub(super) fn add_commits<'c>(
+    all: &mut Vec<Sightings>,
+    rehearsed: impl Iterator<Item = &'c ApplicationCall>,
+) {
+    let known = BTreeSet::from_iter(all.iter().flatten().flatten().map(|call| (&call.caller, &call.name)));
+    let mut commits = BTreeMap::new();
+    for call in rehearsed.filter(|it| it.name.starts_with(COMMIT) && !known.contains(&(&it.caller, &it.name)))
+    {
+        let sum = commits
+            .entry((&call.caller, &call.server, &call.name))
+            .or_insert_with(|| named_like(call, &call.name));
+        add(sum, call);
+    }
+    all.extend(commits.into_values().map(|call| vec![Some(call)]));
+}
+
+/// A call without occurrences.
+fn named_like(call: &ApplicationCall, name: &str) -> ApplicationCall {
+    ApplicationCall {
+        caller: call.caller.clone(),
+        server: call.server.clone(),
+        protocol: call.protocol.clone(),
+        name: name.into(),
+        detail: call.detail.clone(),
+        is_of_startup: true,
+        ..ApplicationCall::default()
+    }
 }
 
 /// Adds a call whose occurrences follow those of the `sum`.
 fn add(sum: &mut ApplicationCall, call: &ApplicationCall) {
     let is_first = sum.senders.is_empty();
     for sender in &call.senders {
-        if sum.senders.iter().all(|known| (known.role, &known.path) != (sender.role, &sender.path)) {
+        if is_first || sum.senders.iter().all(|it| (it.role, &it.path) != (sender.role, &sender.path)) {
             let later = |first: &Occurrence| Occurrence {
                 nth: first.nth + sum.messages(first.reply),
                 in_test: first.in_test.clone().filter(|_| is_first),
@@ -56,12 +99,22 @@ fn add(sum: &mut ApplicationCall, call: &ApplicationCall) {
             sum.senders.push(sender);
         }
     }
+    if call.senders.is_empty() {
+        sum.senders.push(unknown_sender(call));
+    }
     sum.requests += call.requests;
     sum.values += call.values;
     sum.empty += call.empty;
     sum.errors += call.errors;
     sum.pushes += call.pushes;
     sum.is_of_startup &= call.is_of_startup;
+}
+
+/// That of a call which an earlier release has recorded.
+fn unknown_sender(call: &ApplicationCall) -> Sender {
+    let kinds = [None].into_iter().chain(Reply::ALL.map(Some)).filter(|kind| call.messages(*kind) > 0);
+    let firsts = kinds.map(|reply| Occurrence { reply, nth: 1, ..Occurrence::default() }).collect();
+    Sender { firsts, ..Sender::default() }
 }
 
 /// The names with random parts, each with its caller.

@@ -1,13 +1,13 @@
 //! The calls of an application by the faults that they can have, and what a sweep's trials have shown of each.
 
-use super::cells::{Cell, Need, OCCURRENCES_MAX, Recorded};
+use super::cells::{self, Cell, Need, Recorded};
 use super::recorded::{self, Sightings};
+use super::scopes::{self, Readiness, Scopes};
+use super::sweep_notes::{self, some_names};
 use super::{Ending, Row, Rows, Shard};
-use crate::check::checks::audit::message_identity;
 use crate::check::observers::call_faults::{Outcome, Recording, Swept};
-use crate::check::observers::containment;
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
-use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, UNKNOWN_PROTOCOL};
+use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS};
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::COMMAND;
@@ -16,59 +16,93 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How often the command is recorded. Races change its calls.
 pub(crate) const RECORDINGS: usize = 2;
 
-/// The trials without faults that have passed.
+/// The runs of the whole suite without faults that have passed, apart from any tests that were then set aside.
 pub(crate) fn recordings(rows: &Rows) -> Vec<(&Swept, Recording)> {
-    let valid = rows.values().filter(|row| row.end == Ending::Valid).filter_map(|row| row.sweep.as_ref());
-    valid.filter_map(|swept| Some((swept, swept.recording?))).collect()
+    let usable = rows.values().filter(|row| row.is_recording()).filter_map(|row| row.sweep.as_ref());
+    usable.filter_map(|swept| Some((swept, swept.recording?))).collect()
 }
 
-/// Whether the command has passed twice in every recording.
-pub(crate) fn is_repeatable(rows: &Rows) -> bool {
-    recordings(rows).iter().all(|(_, recording)| recording.is_repeatable)
+/// Whether a scope has passed only once against the same cluster, although the checks after healing matter for it.
+pub(super) fn lacks_second_run(rows: &Rows) -> bool {
+    let has_workers = has_workers(rows);
+    let mut rehearsals = scopes::rehearsals(rows).into_iter();
+    rehearsals.any(|(scope, passed)| {
+        (has_workers || scope.is_whole()) && passed.is_some_and(|it| !it.is_repeatable())
+    })
+}
+
+fn has_workers(rows: &Rows) -> bool {
+    recordings(rows).iter().flat_map(|(swept, _)| &swept.calls).any(|call| call.caller != COMMAND)
 }
 
 /// Whether a process has made more different calls than have names.
-fn has_unnamed_calls(rows: &Rows) -> bool {
+pub(super) fn has_unnamed_calls(rows: &Rows) -> bool {
     recordings(rows).iter().flat_map(|(swept, _)| &swept.calls).any(|call| call.name == OTHER_CALLS)
 }
 
-fn compared(rows: &Rows) -> Vec<Sightings> {
-    recorded::compared(&Vec::from_iter(recordings(rows).into_iter().map(|(swept, _)| &swept.calls[..])))
+pub(crate) fn compared(rows: &Rows) -> Vec<Sightings> {
+    let recorded = Vec::from_iter(recordings(rows).into_iter().map(|(swept, _)| &swept.calls[..]));
+    let mut all = recorded::compared(&recorded);
+    let selected = scopes::rehearsals(rows).into_iter().filter(|(scope, _)| !scope.is_whole());
+    recorded::add_commits(&mut all, selected.filter_map(|(_, passed)| passed).flat_map(|it| &it.calls));
+    all
 }
 
 /// The cells of all shards, in the order of their calls.
 pub(crate) fn cells(rows: &Rows) -> Vec<Cell> {
-    Recorded::all(&compared(rows)).iter().flat_map(|call| cells_of(call, rows)).collect()
+    let compared = compared(rows);
+    cells_of(&Recorded::all(&compared, &Scopes::of(rows)), rows).into_iter().flatten().collect()
 }
 
-fn cells_of(recorded: &Recorded<'_>, rows: &Rows) -> Vec<Cell> {
-    let is_possible = |action: &Action| match action {
-        Action::Failover => recordings(rows).iter().any(|(_, recording)| recording.can_fail_over),
-        Action::KillCaller => recorded.call.caller != COMMAND,
-        _ => true,
-    };
-    Action::ALL.into_iter().filter(is_possible).flat_map(|action| recorded.cells(action)).collect()
+fn cells_of(calls: &[Recorded<'_>], rows: &Rows) -> Vec<Vec<Cell>> {
+    let can_fail_over = recordings(rows).iter().any(|(_, recording)| recording.can_fail_over);
+    let actions =
+        Vec::from_iter(Action::ALL.into_iter().filter(|it| *it != Action::Failover || can_fail_over));
+    cells::of_calls(calls, &actions)
 }
 
-/// Whether these are the rows of a sweep in which no fault has hit.
+/// Whether there are no rows, or only those of a sweep in which no fault has hit.
 pub(crate) fn has_tested_nothing(rows: &Rows) -> bool {
-    swept(rows).next().is_some() && rows.values().all(|row| row.hit.is_empty())
+    rows.values().all(|row| row.sweep.is_some() && row.hit.is_empty())
 }
 
 impl Row {
+    /// Notes that it has passed only because its workers were given more time.
+    pub(crate) fn note_lateness(&mut self) {
+        self.sweep.get_or_insert_default().outcome = Outcome::Late;
+    }
+
     /// Its faults in a few words, if it is a trial of a sweep that has any.
     pub(crate) fn call_faults(&self) -> Option<String> {
         let faults = self.sweep.iter().flat_map(|swept| &swept.faults);
         let named =
-            Vec::from_iter(faults.map(|fault| format!("{} at {}", fault.action.name(), code(&fault.call))));
+            Vec::from_iter(faults.map(|fault| format!("{} at {}", fault.action.name(), fault.object())));
         (!named.is_empty()).then(|| named.join(" and then "))
     }
 
-    /// Whether it is unknown only because it did not reach its call. Races decide whether some calls happen, so it
-    /// counts neither for a sweep nor against it. [`untested`] counts the calls that matter.
+    /// Whether a sweep can take its calls from it.
+    pub(crate) fn is_recording(&self) -> bool {
+        let Some(swept) = self.sweep.as_ref().filter(|it| it.recording.is_some() && !it.is_rehearsal) else {
+            return false;
+        };
+        let has_passed_some = (1..swept.tests_ran).contains(&(swept.failed_tests.len() as u64));
+        self.end == Ending::Valid || has_passed_some && self.is_unknown_by_command()
+    }
+
+    /// Whether it counts neither for a sweep nor against it. It did not reach its call, which races may decide; or tests
+    /// that the sweep can do without have failed without a fault. [`untested`] counts the calls that matter.
     pub(crate) fn is_void(&self) -> bool {
-        let has_missed = self.sweep.as_ref().is_some_and(|swept| swept.outcome == Outcome::NotReached);
-        has_missed && self.end == Ending::Unknown && self.found.iter().all(|found| found.checker == COMMAND)
+        let is_narrow_rehearsal =
+            self.sweep.as_ref().is_some_and(|it| it.is_rehearsal && !it.scope.is_whole());
+        self.is_unknown_by_command() && (self.has_missed_call() || is_narrow_rehearsal || self.is_recording())
+    }
+
+    pub(crate) fn has_missed_call(&self) -> bool {
+        self.sweep.as_ref().is_some_and(|swept| swept.outcome == Outcome::NotReached)
+    }
+
+    fn is_unknown_by_command(&self) -> bool {
+        self.end == Ending::Unknown && self.found.iter().all(|found| found.checker == COMMAND)
     }
 }
 
@@ -92,16 +126,18 @@ fn mark(row: &Row, swept: &Swept) -> Mark {
     }
 }
 
-fn swept(rows: &Rows) -> impl Iterator<Item = (&Row, &Swept)> {
+pub(super) fn swept(rows: &Rows) -> impl Iterator<Item = (&Row, &Swept)> {
     rows.values().filter_map(|row| Some((row, row.sweep.as_ref()?)))
 }
 
-/// The worst result of each caller, call and action.
-fn marks(rows: &Rows) -> BTreeMap<(&str, &str, Action), Mark> {
+/// The worst result of each caller, server, call and action.
+fn marks(rows: &Rows) -> BTreeMap<(&str, &str, &str, Action), Mark> {
     let mut marks = BTreeMap::new();
     for (row, swept) in swept(rows) {
         if let [fault] = &swept.faults[..] {
-            let worst = marks.entry((&*fault.caller, &*fault.call, fault.action)).or_insert(Mark::NotTried);
+            let worst = marks
+                .entry((&*fault.caller, fault.server_name(), &*fault.call, fault.action))
+                .or_insert(Mark::NotTried);
             *worst = mark(row, swept).max(*worst);
         }
     }
@@ -111,13 +147,22 @@ fn marks(rows: &Rows) -> BTreeMap<(&str, &str, Action), Mark> {
 /// The faults of a shard's required cells: those that were tested, and the others.
 pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFault>) {
     let marks = marks(rows);
-    let reached = swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached);
-    let reached = BTreeSet::from_iter(reached.map(|(_, swept)| &swept.faults[..]));
-    let is_tested = |Cell { fault, need, .. }: &Cell| match need {
-        Need::Write | Need::Occurrence => reached.contains(std::slice::from_ref(fault)),
-        _ => marks
-            .get(&(&*fault.caller, &*fault.call, fault.action))
-            .is_some_and(|mark| *mark > Mark::NotReached),
+    let reached = Vec::from_iter(swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached));
+    let trials = BTreeSet::from_iter(reached.iter().map(|(_, swept)| (&swept.scope, &swept.faults[..])));
+    // Shards time the tests separately, and so may choose different ones for the same way.
+    let way =
+        |fault: &CallFault, way: &str| (CallFault { test: None, nth: 1, ..fault.clone() }, way.to_owned());
+    let aimed = reached.iter().filter(|(_, swept)| !swept.way.is_empty());
+    let ways =
+        BTreeSet::from_iter(aimed.filter_map(|(_, swept)| Some(way(swept.faults.first()?, &swept.way))));
+    let is_tested = |cell @ Cell { fault, .. }: &Cell| {
+        if matches!(cell.need, Need::Write | Need::Occurrence) {
+            trials.contains(&(&*cell.scope, std::slice::from_ref(fault)))
+                || ways.contains(&way(fault, &cell.way))
+        } else {
+            let key = (&*fault.caller, fault.server_name(), &*fault.call, fault.action);
+            marks.get(&key).is_some_and(|mark| *mark > Mark::NotReached)
+        }
     };
     let required =
         cells(rows).into_iter().filter(|cell| cell.need != Need::Optional && shard.has_call(&cell.fault));
@@ -132,11 +177,25 @@ pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
     untested.len()
 }
 
+/// How many of those no test reaches, apart from the ones that were set aside.
+pub(crate) fn unreachable(rows: &Rows, shard: Shard) -> usize {
+    let is_meant = |cell: &&Cell| cell.readiness == Readiness::Unreachable && cell.need != Need::Optional;
+    cells(rows).iter().filter(is_meant).filter(|cell| shard.has_call(&cell.fault)).count()
+}
+
 /// What else keeps a sweep from being valid, apart from its [`untested`] cells, and what to do about it.
 pub(crate) fn other_gap(rows: &Rows) -> Option<String> {
     let compared = compared(rows);
-    let calls = Recorded::all(&compared);
-    if calls.iter().any(|it| it.call.caller != COMMAND) && !is_repeatable(rows) {
+    let calls = Recorded::all(&compared, &Scopes::of(rows));
+    let mut broken = scopes::set_aside(rows);
+    broken
+        .retain(|test| recordings(rows).iter().all(|(it, _)| it.failed_tests.iter().any(|own| own == test)));
+    if !broken.is_empty() {
+        Some(format!(
+            "these tests fail without any fault, so their calls are not known: {}",
+            some_names(broken)
+        ))
+    } else if has_workers(rows) && lacks_second_run(rows) {
         Some(
             "the workers were not checked for stalls; make the command pass twice against the same cluster"
                 .into(),
@@ -158,135 +217,33 @@ pub(crate) fn other_gap(rows: &Rows) -> Option<String> {
 /// `None` unless these are the rows of a sweep that has recorded calls.
 pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
     let compared = compared(rows);
-    let recorded = Recorded::all(&compared);
-    let cells = Vec::from_iter(recorded.iter().map(|call| cells_of(call, rows)));
+    let recorded = Recorded::all(&compared, &Scopes::of(rows));
+    let cells = cells_of(&recorded, rows);
     let marks = marks(rows);
     let actions = Vec::from_iter(BTreeSet::from_iter(cells.iter().flatten().map(|cell| cell.fault.action)));
     let of_call = |(recorded, cells): (&Recorded<'_>, &Vec<Cell>)| {
-        let ApplicationCall { caller, name, detail, .. } = recorded.call;
+        let ApplicationCall { caller, server, name, detail, .. } = recorded.call;
         let mark = |action: &Action| {
             let is_possible = cells.iter().any(|cell| cell.fault.action == *action);
             let untried = is_possible.then_some(Mark::NotTried);
-            marks.get(&(&**caller, &**name, *action)).copied().or(untried)
+            marks.get(&(&**caller, &**server, &**name, *action)).copied().or(untried)
         };
-        let details = Some(detail.as_str()).filter(|it| !it.is_empty()).into_iter().chain(recorded.line());
+        let details = Some(detail.clone()).filter(|it| !it.is_empty()).into_iter().chain(recorded.lines());
         let details = Vec::from_iter(details).join("; ");
         let call = if details.is_empty() { name.clone() } else { format!("{name} ({details})") };
-        CallRow { caller: caller.clone(), call, marks: actions.iter().map(mark).collect() }
+        CallRow { caller: recorded.call.parties(), call, marks: actions.iter().map(mark).collect() }
     };
     let mut calls =
         Vec::from_iter(recorded.iter().zip(&cells).filter(|(_, cells)| !cells.is_empty()).map(of_call));
     calls.sort_by(|one, other| one.caller.cmp(&other.caller));
     let faults = actions.iter().map(|action| action.name()).collect();
-    let mut notes = notes(rows);
+    let mut notes = sweep_notes::of(rows, cells.iter().flatten());
     if let spared @ 1.. = recorded.iter().filter(|call| call.is_spared()).count() {
         notes.push(format!(
             "calls that get no faults, because only fixtures and assertions make them: {spared}"
         ));
     }
     (!calls.is_empty()).then_some(CallTable { faults, calls, notes })
-}
-
-/// What the table does not show.
-fn notes(rows: &Rows) -> Vec<String> {
-    let mut notes = Vec::new();
-    let recorded = Vec::from_iter(recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
-    if recorded.iter().any(|call| call.protocol == UNKNOWN_PROTOCOL) {
-        notes.push(
-            "note: some connections use TLS or an unknown protocol, so their calls are exchanges of bytes"
-                .into(),
-        );
-    }
-    if has_unnamed_calls(rows) {
-        notes.push(
-            "warning: a process has made too many different calls, and its later ones had no faults".into(),
-        );
-    }
-    if !is_repeatable(rows) {
-        notes.push(
-            "warning: the command does not pass twice against the same cluster, so it was not run again after healing, \
-             and stalled workers cannot be found"
-                .into(),
-        );
-    }
-    let destinations = BTreeSet::from_iter(swept(rows).flat_map(|(_, swept)| swept.destinations.clone()));
-    notes.extend(
-        containment::describe(&Vec::from_iter(destinations)).map(|sentence| format!("note: {sentence}")),
-    );
-    notes.extend(later_occurrences(rows));
-    let count = |fits: fn(&Swept) -> bool| swept(rows).filter(|(_, swept)| fits(swept)).count();
-    if let pairs @ 1.. = count(|swept| swept.faults.len() > 1 && swept.outcome != Outcome::NotReached) {
-        notes.push(format!("trials with a second fault during the recovery from the first: {pairs}"));
-    }
-    notes.extend(allowed_errors(rows));
-    notes.extend(unnoticed_duplicates(rows));
-    if let late @ 1.. = count(|swept| swept.outcome == Outcome::Late) {
-        notes.push(format!(
-            "trials in which the test failed, but passed when the workers had more time: {late}"
-        ));
-    }
-    let waiting = swept(rows).filter(|(_, swept)| swept.outcome == Outcome::NoTimeout);
-    let callers = Vec::from_iter(waiting.filter_map(|(_, swept)| Some(swept.faults.last()?.subject())));
-    if !callers.is_empty() {
-        notes.push(format!(
-            "warning: no timeout is configured, or only a long one: {} kept waiting on a silent connection (trials: {})",
-            Vec::from_iter(BTreeSet::from_iter(callers.iter().map(String::as_str))).join(" and "),
-            callers.len()
-        ));
-    }
-    notes
-}
-
-/// Says what a cell that has passed may still lack.
-fn later_occurrences(rows: &Rows) -> Option<String> {
-    let tried = BTreeSet::from_iter(
-        swept(rows).filter(|(_, swept)| swept.faults.len() == 1).map(|(_, swept)| &swept.faults[0]),
-    );
-    let cells = cells(rows);
-    let left =
-        cells.iter().filter(|cell| cell.need == Need::Optional && !tried.contains(&cell.fault)).count();
-    let is_cut = cells.iter().any(|cell| cell.fault.nth == OCCURRENCES_MAX);
-    let beyond =
-        if is_cut { format!(", and all beyond occurrence {OCCURRENCES_MAX}") } else { String::new() };
-    (left > 0 || is_cut)
-        .then(|| format!("faults not tried at later occurrences or rarer replies: {left}{beyond}"))
-}
-
-/// Names the writes that ran twice in trials that passed, unless another trial has failed of the same duplicate.
-fn unnoticed_duplicates(rows: &Rows) -> Option<String> {
-    const WRITES_MAX: usize = 5;
-    let repeated = |has_passed: bool| {
-        let trials = swept(rows).filter(|(_, swept)| (swept.outcome == Outcome::Passed) == has_passed);
-        BTreeSet::from_iter(trials.filter_map(|(_, swept)| swept.repeated_write.as_deref()))
-    };
-    let unnoticed = Vec::from_iter(repeated(true).difference(&repeated(false)).map(|it| code(it)));
-    if unnoticed.is_empty() {
-        return None;
-    }
-    let named = unnoticed[..unnoticed.len().min(WRITES_MAX)].join("; ");
-    let more = if unnoticed.len() > WRITES_MAX { "; and others" } else { "" };
-    Some(format!(
-        "warning: the server ran these calls twice, and the tests still passed: {named}{more}. If one must not \
-         take effect twice, make a test assert that"
-    ))
-}
-
-/// A line for each kind of connection error with which the command has failed.
-fn allowed_errors(rows: &Rows) -> Vec<String> {
-    const GROUPS_MAX: usize = 8;
-    let mut groups: BTreeMap<String, (usize, &str)> = BTreeMap::new();
-    for (_, swept) in swept(rows) {
-        if let Outcome::Allowed(message) = &swept.outcome {
-            groups.entry(message_identity(message)).or_insert((0, message)).0 += 1;
-        }
-    }
-    let mut groups = Vec::from_iter(groups.into_values());
-    groups.sort_unstable_by(|one, other| other.cmp(one));
-    let line = |(count, message): &(usize, &str)| format!("allowed error: {count} × {}", code(message));
-    let rest = groups.len().saturating_sub(GROUPS_MAX);
-    let more =
-        (rest > 0).then(|| format!("further kinds of allowed error, which results.jsonl lists: {rest}"));
-    groups.iter().take(GROUPS_MAX).map(line).chain(more).collect()
 }
 
 #[cfg(test)]
@@ -302,18 +259,5 @@ mod tests {
         let beside_valid = |row| super::super::worst([Row::example(Ending::Valid, &[]), row].iter());
         assert_eq!(beside_valid(missed(&["command/unnamed"])), Ending::Valid);
         assert_eq!(beside_valid(missed(&["command/unnamed", "logs/unnamed"])), Ending::Unknown);
-    }
-
-    #[test]
-    fn a_write_that_ran_twice_is_named_unless_a_test_has_noticed_it() {
-        let trial = |(number, (write, outcome)): (usize, (&str, Outcome))| {
-            let swept = Swept { repeated_write: Some(write.into()), outcome, ..Swept::default() };
-            (number, Row { sweep: Some(swept), ..Row::example(Ending::Valid, &[]) })
-        };
-        let trials =
-            [("INCR views", Outcome::Passed), ("INCR sum", Outcome::Passed), ("INCR sum", Outcome::Failed)];
-        let warning = unnoticed_duplicates(&trials.into_iter().enumerate().map(trial).collect()).unwrap();
-        assert!(warning.contains("`INCR views`") && !warning.contains("sum"), "{warning}");
-        assert_eq!(unnoticed_duplicates(&Rows::new()), None);
     }
 }

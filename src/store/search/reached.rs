@@ -47,7 +47,7 @@ impl Known {
     }
 
     /// Adds a trial that was recorded earlier.
-    pub fn add_recorded(&mut self, gain: &Gain) {
+    pub(crate) fn add_recorded(&mut self, gain: &Gain) {
         self.reached.extend(gain.new.iter().map(|state| (*state, false)));
         self.reached.extend(gain.again.iter().map(|state| (*state, true)));
         self.once = (self.once + gain.new.len()).saturating_sub(gain.again.len());

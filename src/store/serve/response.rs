@@ -35,11 +35,11 @@ impl Kind {
          img-src data:",
     );
     /// A stored index, which needs no script.
-    pub const INDEX: Kind = Kind(HTML, INERT);
-    pub const PNG: Kind = Kind("image/png", INERT);
-    pub const SVG: Kind = Kind("image/svg+xml", INERT);
+    pub(crate) const INDEX: Kind = Kind(HTML, INERT);
+    pub(crate) const PNG: Kind = Kind("image/png", INERT);
+    pub(crate) const SVG: Kind = Kind("image/svg+xml", INERT);
     pub const TEXT: Kind = Kind("text/plain; charset=utf-8", INERT);
-    pub const ARCHIVE: Kind = Kind("application/gzip", INERT);
+    pub(crate) const ARCHIVE: Kind = Kind("application/gzip", INERT);
 }
 
 pub fn new(Kind(media, policy): Kind, body: Body) -> Response {

@@ -27,7 +27,7 @@ pub struct Target {
 
 /// A client of a bundled cluster.
 #[derive(Debug)]
-pub struct BundledClient {
+pub(crate) struct BundledClient {
     target: Target,
     session: ClientSession,
     connection: Option<Connection>,

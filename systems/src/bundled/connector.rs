@@ -21,7 +21,7 @@ const OPERATION_MAX: Duration = Duration::from_secs(5);
 
 /// Opens clients of a bundled cluster.
 #[derive(Clone, Debug)]
-pub struct BundledConnector {
+pub(crate) struct BundledConnector {
     cluster: u64,
     nodes: Vec<(NodeId, SocketAddr)>,
     connect_max: Duration,

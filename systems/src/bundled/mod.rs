@@ -4,16 +4,16 @@
 //! |---|---|
 //! | [`connector`] | opens clients |
 //! | [`client`] | runs a [`elenchus_reference::session::ClientSession`] with a socket and real time |
-//! | [`translate`] | converts requests and responses |
-//! | [`admin`] | requests without a quorum: roles, clocks |
-//! | [`connection`] | frames over a socket |
+//! | `translate` | converts requests and responses |
+//! | `admin` | requests without a quorum: roles, clocks |
+//! | `connection` | frames over a socket |
 
-pub mod admin;
+pub(crate) mod admin;
 pub mod client;
-pub mod connection;
+pub(crate) mod connection;
 pub mod connector;
 pub(crate) mod options;
-pub mod translate;
+pub(crate) mod translate;
 
 use crate::proxy::ConnectionProxy;
 use admin::Admin;
@@ -70,7 +70,6 @@ impl BundledSystem {
     }
 
     /// The same cluster, whose clients connect through this proxy.
-    #[doc(hidden)]
     pub fn with_proxy(self, proxy: &ConnectionProxy) -> Result<BundledSystem, Cause> {
         Ok(BundledSystem { connector: self.connector.with_proxy(proxy)?, ..self })
     }
@@ -183,7 +182,7 @@ fn with_node<T>(node: &NodeId, answer: io::Result<T>) -> Result<T, Cause> {
 }
 
 /// The conditions under which a cluster of so many reference nodes gives its guarantees.
-pub fn assumptions(nodes: usize) -> Assumptions {
+pub(crate) fn assumptions(nodes: usize) -> Assumptions {
     let faulty = nodes.saturating_sub(1) / 2;
     let lines = [
         "storage is durable: synced data survives a crash intact".to_owned(),

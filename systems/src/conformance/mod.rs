@@ -34,14 +34,12 @@ mod session;
 mod unavailable;
 mod writes;
 
-#[doc(hidden)]
 pub use custom::{Calls, CustomWorkload, Fit};
 
 use crate::described::DescribedSystem;
 use crate::exec::{self, Node};
 use crate::lease::LEASE_TOO_SHORT;
 use client::{AnyRequest, Connection, TestClient, Transcript};
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_host::redirect::Redirects;
@@ -64,22 +62,10 @@ pub struct Subject<'a> {
     pub start_timeout: Duration,
 }
 
-/// What else is known about a client; [`Subject`] is frozen.
-#[doc(hidden)]
-#[derive(Default)]
-pub struct Extras<'a> {
-    /// What it claims beside its capabilities.
-    pub extensions: Vec<Extension>,
-    /// Its cluster, without which the connections of a [`TestedClient::Any`] cannot be broken.
-    pub described: Option<&'a DescribedSystem>,
-    /// The workload whose operations are tested instead of any capability.
-    pub custom: Option<CustomWorkload>,
-}
-
 /// The results of all checks.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct Report {
+    /// The checks, in the order in which they ran.
     pub checks: Vec<Check>,
     /// What these checks do not cover for this client. Unlike a check that did not run, it is no fault of the run.
     pub unchecked: Vec<String>,
@@ -197,9 +183,11 @@ type CheckResult = Result<String, Violation>;
 /// What a check has seen if it passed, or else its status.
 type Passed = Result<String, Status>;
 
-/// The extensions that have checks.
-#[doc(hidden)]
-pub const TESTED_EXTENSIONS: [Extension; 3] = [Extension::Queue, Extension::Log, Extension::Offsets];
+/// The capabilities that have checks.
+pub const TESTED: [Capability; 11] = {
+    use Capability::*;
+    [Kv, Append, Peek, Txn, Lock, Fencing, Watch, Queue, Log, Offsets, ReadWrite]
+};
 
 fn failed<T>(what: impl Into<String>, remedy: &'static str) -> Result<T, Status> {
     Err(Status::Failed(Violation { what: what.into(), remedy }))
@@ -210,37 +198,32 @@ fn violation<T>(what: impl Into<String>, remedy: &'static str) -> Result<T, Viol
 }
 
 impl Subject<'_> {
-    /// Runs all checks, one after the other. Must be called inside a `LocalSet`.
-    pub async fn run(&self) -> Vec<Check> {
-        self.run_with(Extras::default()).await.checks
-    }
-
-    /// As [`Subject::run`]. The code of a future is compiled by the crate that polls it, unless it is boxed.
-    #[doc(hidden)]
+    /// Runs all checks, one after the other. Must be called inside a `LocalSet`. Without its `described` cluster, the
+    /// connections of a [`TestedClient::Any`] cannot be broken. A `custom` workload is tested instead of any capability.
+    // The code of a future is compiled by the crate that polls it, unless it is boxed.
     #[inline(never)]
-    pub fn run_with<'s>(&'s self, extras: Extras<'s>) -> elenchus_core::LocalFuture<'s, Report> {
+    pub fn run<'s>(
+        &'s self,
+        described: Option<&'s DescribedSystem>,
+        custom: Option<CustomWorkload>,
+    ) -> elenchus_core::LocalFuture<'s, Report> {
         Box::pin(async move {
             let mut report = Report { checks: vec![self.check_open().await], unchecked: Vec::new() };
-            match (extras.custom, &self.client) {
+            match (custom, &self.client) {
                 _ if !report.checks[0].has_passed() => {}
                 (Some(workload), TestedClient::Program(program)) => {
                     custom::all(self, program, workload, &mut report).await;
                 }
-                _ => self.check_capabilities(&extras.extensions, extras.described, &mut report).await,
+                _ => self.check_capabilities(described, &mut report).await,
             }
             report
         })
     }
 
-    async fn check_capabilities(
-        &self,
-        extensions: &[Extension],
-        described: Option<&DescribedSystem>,
-        report: &mut Report,
-    ) {
+    async fn check_capabilities(&self, described: Option<&DescribedSystem>, report: &mut Report) {
         let checks = &mut report.checks;
         operations::all(self, checks).await;
-        let has = |extension| extensions.contains(&extension);
+        let has = |capability| self.offers(capability);
         let is_kv = self.offers(Capability::Kv) || self.offers(Capability::ReadWrite);
         if is_kv && !self.offers(Capability::Kv) {
             report.unchecked.push("`cas`, which the client does not offer".into());
@@ -251,24 +234,25 @@ impl Subject<'_> {
         } else if self.offers(Capability::Watch) {
             targets.push(Target::Watch);
         }
-        if has(Extension::Queue) && queue::all(self, checks).await {
+        if has(Capability::Queue) && queue::all(self, checks).await {
             targets.push(Target::Queue);
         }
-        if has(Extension::Log) && log::all(self, has(Extension::Offsets), checks).await {
+        if has(Capability::Log) && log::all(self, has(Capability::Offsets), checks).await {
             targets.push(Target::Log);
         }
-        if has(Extension::Offsets) && !has(Extension::Log) {
+        if has(Capability::Offsets) && !has(Capability::Log) {
             checks.push(Check::not_run("offsets", "requires a client that supports log"));
         }
-        let untested = extensions.iter().filter(|extension| !TESTED_EXTENSIONS.contains(extension));
-        let untested: Vec<&str> = untested.map(|extension| extension.name()).collect();
+        let untested =
+            self.capabilities.iter().filter(|it| !TESTED.contains(it) && **it != Capability::Decide);
+        let untested: Vec<&str> = untested.map(|capability| capability.name()).collect();
         if !untested.is_empty() {
             report.unchecked.push(format!("the requests of {}", untested.join(", ")));
         }
         let TestedClient::Program(program) = &self.client else {
             return unavailable::of_built_in(self, described, &targets, report).await;
         };
-        let probe = match is_kv || !has(Extension::Queue) && !has(Extension::Log) {
+        let probe = match is_kv || !has(Capability::Queue) && !has(Capability::Log) {
             true => Some(AnyRequest::Standard(operations::get(&self.key("protocol")))),
             false => targets.iter().find_map(|target| target.create(self)),
         };

@@ -21,7 +21,6 @@ use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOpti
 use crate::described::description::Secret;
 use api::Agent;
 use elenchus_core::LocalFuture;
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Outcome};
@@ -43,6 +42,8 @@ const CAPABILITIES: &[Capability] = &[
     Capability::Txn,
     Capability::Lock,
     Capability::Fencing,
+    Capability::Revisions,
+    Capability::Lease,
 ];
 
 /// The keys of `client = { kind = "consul" }`.
@@ -61,10 +62,6 @@ struct ConsulOptions {
 impl ClientOptions for ConsulOptions {
     fn capabilities(&self) -> Vec<Capability> {
         CAPABILITIES.to_vec()
-    }
-
-    fn extensions(&self) -> Vec<Extension> {
-        vec![Extension::Revisions, Extension::Lease]
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {

@@ -8,29 +8,34 @@ use crate::exec;
 use crate::proxy::{
     CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded, LeaderQuestion, TestEvents,
 };
-use elenchus_core::application_call::ApplicationCall;
+use elenchus_core::application_call::{ApplicationCall, LOCAL_HTTP};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::network::Network;
 use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::Path;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A port on the user's network for every port of every node. Each process of an application has its own, which
 /// tells its calls apart.
 pub struct Gateway {
+    /// The nodes, with the addresses at which they are reached.
     pub nodes: Vec<exec::Node>,
     /// Leads a driver that learns the nodes' own addresses to those ports.
     pub redirects: Redirects,
-    /// The port for clients of the first instance that has one, with the address that leads there.
-    pub client_port: Option<(u16, SocketAddrV4)>,
+    /// For each system, the port for clients of its first instance that has one, with the address that leads there. A
+    /// single system has no name.
+    pub client_ports: BTreeMap<String, (u16, SocketAddrV4)>,
     /// The address that leads to the leader's port for clients, if the cluster has a probe for that.
     pub leader: Option<SocketAddrV4>,
     description: ClusterDescription,
     variables: Vec<NodeVariables>,
     routes: Vec<Forwarded>,
     calls: CallLog,
+    http_caller: Caller,
 }
 
 impl Gateway {
@@ -42,6 +47,11 @@ impl Gateway {
     /// The distinct calls that have passed so far.
     pub fn calls(&self, caller: &str) -> Vec<ApplicationCall> {
         self.calls.calls(caller)
+    }
+
+    /// Also watches the connections to local HTTP services, which its guard hands over at this socket.
+    pub fn serve_local_http(&self, proxy: &ConnectionProxy, socket: &Path) -> io::Result<()> {
+        proxy.serve_local_http(socket, self.http_caller.clone())
     }
 
     /// Where it listens.
@@ -57,7 +67,6 @@ impl Gateway {
 
 impl DescribedSystem {
     /// The same cluster for an application, which opens no client. Its probes use the proxy's relay, if that has one.
-    #[doc(hidden)]
     pub fn with_relay_of(mut self, proxy: &ConnectionProxy) -> DescribedSystem {
         self.dialer.clone_from(&proxy.dialer);
         self
@@ -65,7 +74,6 @@ impl DescribedSystem {
 
     /// Forwards ports at this address of the `user`'s network to these nodes, for the process `caller`. With
     /// `questions`, one further port follows the leader.
-    #[doc(hidden)]
     pub fn open_gateway(
         &self,
         nodes: &[NodeId],
@@ -75,27 +83,30 @@ impl DescribedSystem {
         faults: &CallFaults,
         questions: Option<UnboundedSender<LeaderQuestion>>,
     ) -> Result<Gateway, Cause> {
-        let calls = CallLog::default();
+        let calls = CallLog::new(events);
+        let caller_of = |node: NodeId, server: &str| Caller {
+            name: caller.into(),
+            node,
+            server: server.into(),
+            log: calls.clone(),
+            faults: faults.clone(),
+            events: events.clone(),
+        };
         let mut variables = self.variables.clone();
         let mut redirects = Redirects::default();
         let mut routes = Vec::new();
-        let mut client_port = None;
+        let mut client_ports = BTreeMap::new();
         let mut for_clients = BTreeMap::new();
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
             let node = self.description.node_of(instance);
-            let caller = Caller {
-                name: caller.into(),
-                node,
-                log: calls.clone(),
-                faults: faults.clone(),
-                events: events.clone(),
-            };
+            let system = self.description.system_of(instance).unwrap_or_default();
+            let caller = caller_of(node, system);
             let entrance = Entrance { network: Some(user.clone()), ip, caller: Some(caller) };
             for (name, port) in &mut variables.ports {
                 let address = format!("{}:{port}", variables.ip);
                 let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
                 if name == "client" && self.description.has_clients(instance) {
-                    client_port.get_or_insert((*port, route.address()));
+                    client_ports.entry(system.to_owned()).or_insert((*port, route.address()));
                     for_clients.insert(self.description.node_of(instance), route.clone());
                 }
                 *port = route.address().port();
@@ -114,14 +125,24 @@ impl DescribedSystem {
         let entrance = Entrance { network: Some(user.clone()), ip, caller: None };
         let leader =
             questions.map(|questions| proxy.follow_leader(entrance, for_clients, questions)).transpose()?;
-        Ok(Gateway { nodes, redirects, client_port, leader, description, variables, routes, calls })
+        let http_caller = caller_of(NodeId::new(LOCAL_HTTP), LOCAL_HTTP);
+        Ok(Gateway {
+            nodes,
+            redirects,
+            client_ports,
+            leader,
+            description,
+            variables,
+            routes,
+            calls,
+            http_caller,
+        })
     }
 
     /// Where the connections of each instance to other roles go instead. `networks` are those of the nodes.
     ///
     /// The proxy listens on the caller's own node, and connects from there. So both sides see the usual source address,
     /// and partitions and packet faults still apply.
-    #[doc(hidden)]
     pub fn proxy_roles(
         &self,
         proxy: &ConnectionProxy,

@@ -3,13 +3,12 @@
 use elenchus_core::LocalFuture;
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
+use elenchus_host::bounded;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, Output};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::{Child, Command};
 
-/// How many bytes at the end of each output stream are kept at least.
+/// How many bytes at the end of each output stream are kept.
 const OUTPUT_KEPT: usize = 4 << 20;
 
 /// This machine.
@@ -36,25 +35,9 @@ impl Host for LocalHost {
         Box::pin(async move {
             let (program, arguments) = argv.split_first().ok_or("the command is empty")?;
             let mut command = Command::new(program);
-            command.args(arguments).envs(env.iter().cloned()).current_dir(folder).kill_on_drop(true);
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-            #[cfg(unix)]
-            command.process_group(0);
-            let mut group = ProcessGroup(command.spawn().map_err(|e| e.to_string())?);
-            let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-            let ended = async {
-                let (out, err) = (group.0.stdout.take(), group.0.stderr.take());
-                tokio::try_join!(read_end(out, &mut stdout), read_end(err, &mut stderr))?;
-                group.0.wait().await
-            };
-            let Ok(status) = tokio::time::timeout(limit, ended).await else {
-                let mut why = format!("timed out after {limit:?}");
-                if group.kill().await.is_some_and(|status| status.success()) {
-                    why += ", because a background process kept its output open: add `>FILE 2>&1` there";
-                }
-                return Err(why.into());
-            };
-            let status = status.map_err(|e| e.to_string())?;
+            command.args(arguments).envs(env.iter().cloned()).current_dir(folder);
+            let Output { status, stdout, stderr } =
+                bounded::run(command, limit, OUTPUT_KEPT).await.map_err(|e| e.to_string())?;
             Ok(Ran { is_success: status.success(), ending: status.to_string(), stdout, stderr })
         })
     }
@@ -98,43 +81,6 @@ fn copy(from: &Path, to: &Path) -> Result<(), String> {
         copy(&entry.path(), &to.join(entry.file_name()))?;
     }
     std::fs::set_permissions(to, metadata.permissions()).map_err(|e| at(to, e))
-}
-
-/// A command and the processes that it started. They are killed if it is dropped before the command has ended.
-struct ProcessGroup(Child);
-
-impl ProcessGroup {
-    /// Kills the processes, and returns how the command ended.
-    async fn kill(&mut self) -> Option<ExitStatus> {
-        self.signal();
-        tokio::time::timeout(Duration::from_secs(1), self.0.wait()).await.ok()?.ok()
-    }
-
-    fn signal(&self) {
-        // The id is known only until the command is reaped, so it cannot belong to another group.
-        #[cfg(unix)]
-        if let Some(id) = self.0.id() {
-            use nix::sys::signal::{Signal, killpg};
-            let _ = killpg(nix::unistd::Pid::from_raw(id as i32), Signal::SIGKILL);
-        }
-    }
-}
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        self.signal();
-    }
-}
-
-/// Reads a stream to its end. Of a long one, only the end is kept.
-async fn read_end(stream: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) -> std::io::Result<()> {
-    let Some(mut stream) = stream else { return Ok(()) };
-    while stream.read_buf(kept).await? > 0 {
-        if kept.len() > 2 * OUTPUT_KEPT {
-            kept.drain(..kept.len() - OUTPUT_KEPT);
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

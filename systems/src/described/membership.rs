@@ -17,7 +17,6 @@ use std::rc::Rc;
 
 impl DescribedSystem {
     /// The same system, whose membership commands run on these hosts. A container cannot run any while it is down.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_membership_hosts(self, host_of: impl Fn(&NodeId) -> Rc<dyn Host>) -> DescribedSystem {
         let membership_hosts = self.nodes.iter().map(|node| (node.clone(), host_of(node))).collect();

@@ -9,20 +9,18 @@
 //! | [`template`] | texts with placeholders for the values of each node |
 //! | `membership` | removing and adding members |
 //! | `local_host` | this machine as a host |
-//! | [`probe`] | tests whether a node answers and whether it leads |
+//! | `probe` | tests whether a node answers and whether it leads |
 //! | `gateway` | the ports of an application, and the proxy between roles |
 //! | `reachable` | the addresses that a live check gets |
 
 pub mod client;
 pub mod command;
 pub mod description;
-#[doc(hidden)]
 pub mod gateway;
 pub mod hosts;
 mod local_host;
 mod membership;
-pub mod probe;
-#[doc(hidden)]
+pub(crate) mod probe;
 pub mod reachable;
 pub mod template;
 
@@ -68,6 +66,8 @@ pub struct DescribedSystem {
     removed: RefCell<BTreeSet<NodeId>>,
     /// Instances that have the new version.
     upgraded: RefCell<BTreeSet<NodeId>>,
+    /// Instances whose directories are copies of installed ones.
+    installed: BTreeSet<NodeId>,
     /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
     set_up: RefCell<Vec<String>>,
 }
@@ -130,8 +130,14 @@ impl DescribedSystem {
             joined: RefCell::default(),
             removed: RefCell::default(),
             upgraded: RefCell::default(),
+            installed: BTreeSet::new(),
             set_up: RefCell::default(),
         })
+    }
+
+    /// The same cluster, in which the directories of these instances are ready, and need no files or install steps.
+    pub fn with_installed(self, installed: BTreeSet<NodeId>) -> DescribedSystem {
+        DescribedSystem { installed, ..self }
     }
 
     /// The connector, if the cluster is a SQL database.
@@ -148,7 +154,6 @@ impl DescribedSystem {
     }
 
     /// An error if the client is that of S3, and its bucket is missing or rejects conditional writes under `prefix`.
-    #[doc(hidden)]
     pub async fn check_bucket(&self, prefix: &str) -> Result<(), Cause> {
         match (self.connector.clone() as Rc<dyn Any>).downcast::<crate::s3::S3Connector>() {
             Ok(s3) => s3.preflight(prefix).await,
@@ -185,7 +190,6 @@ impl DescribedSystem {
     }
 
     /// The `after-restart` commands of the instance.
-    #[doc(hidden)]
     pub fn after_restart(&self, instance: &NodeId) -> Vec<String> {
         let me = self.index(instance);
         self.filled(me, &self.settings[me].after_restart)
@@ -223,6 +227,10 @@ impl DescribedSystem {
     async fn install_nodes(&self) -> Result<Vec<String>, String> {
         let mut results = Vec::new();
         for (me, (variables, placement)) in self.variables.iter().zip(&self.placements).enumerate() {
+            if self.installed.contains(&placement.node) {
+                results.push(format!("{}: starts from a copy of the hunt's snapshot", variables.node));
+                continue;
+            }
             let (host, wrong) = (&*placement.host, |why: Cause| format!("{}: {why}", placement.node));
             let settings = &self.settings[me];
             host.folder(Path::new(&variables.data)).await.map_err(wrong)?;
@@ -285,14 +293,12 @@ impl DescribedSystem {
     }
 
     /// The version that the instance has; `None` if no upgrade changes it.
-    #[doc(hidden)]
     pub fn release(&self, instance: &NodeId) -> Option<Release> {
         let release = if self.upgraded.borrow().contains(instance) { Release::New } else { Release::Old };
         self.description.upgrades(instance).then_some(release)
     }
 
     /// Chooses the version for the instance's commands from now on.
-    #[doc(hidden)]
     pub fn set_release(&self, instance: &NodeId, release: Release) {
         match release {
             Release::New => self.upgraded.borrow_mut().insert(instance.clone()),
@@ -301,7 +307,6 @@ impl DescribedSystem {
     }
 
     /// What it was made from.
-    #[doc(hidden)]
     pub fn description(&self) -> &ClusterDescription {
         &self.description
     }

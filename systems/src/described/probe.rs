@@ -80,10 +80,13 @@ pub(super) async fn leads(
     let shown = || super::command::beginning(String::from_utf8_lossy(&text).trim(), 200);
     let answer: Value = serde_json::from_slice(&text)
         .map_err(|error| format!("the answer is not JSON ({error}): `{}`", shown()))?;
-    if answer.pointer(&leader.leader).is_none() {
-        return Err(format!("the answer has no value at `{}`: `{}`", leader.leader, shown()).into());
+    let (Some(pointer), Some(is)) = (&leader.leader, &leader.is) else {
+        return Err("`leader` needs the keys `leader` and `is`".into());
+    };
+    if answer.pointer(pointer).is_none() {
+        return Err(format!("the answer has no value at `{pointer}`: `{}`", shown()).into());
     }
-    Ok(leadership(&answer, &leader.leader, &fill(&leader.is), leader.term.as_deref()))
+    Ok(leadership(&answer, pointer, &fill(is), leader.term.as_deref()))
 }
 
 /// Reads from an answer whether the node leads: the value at `leader` must equal `is`, or the value at `is`

@@ -13,6 +13,7 @@ use std::net::Ipv4Addr;
 /// The nodes as a live check sees them.
 #[derive(Default)]
 pub struct ReachableNodes {
+    /// The nodes, with the addresses at which they are reached.
     pub nodes: Vec<exec::Node>,
     /// Leads a driver that learns the nodes' own addresses to the relay, if there is one.
     pub redirects: Redirects,
@@ -20,7 +21,6 @@ pub struct ReachableNodes {
 
 impl DescribedSystem {
     /// These nodes with the ports of all their roles. `proxy` is that of the clients, and is used only if it relays.
-    #[doc(hidden)]
     pub fn reachable(
         &self,
         nodes: &[NodeId],

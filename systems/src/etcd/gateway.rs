@@ -61,7 +61,7 @@ impl Gateway {
         Gateway { endpoint, login, token: AssertUnwindSafe(Mutex::default()) }
     }
 
-    pub fn has_login(&self) -> bool {
+    pub(crate) fn has_login(&self) -> bool {
         self.login.is_some()
     }
 
@@ -158,7 +158,7 @@ fn message<'a>(path: &'a str, headers: &'a [(&'a str, &'a str)], body: &Json) ->
     Message { method: "POST", path, headers, body: body.to_string() }
 }
 
-fn decode(Answer { status, body }: Answer) -> Result<Json, CallError> {
+fn decode(Answer { status, body, .. }: Answer) -> Result<Json, CallError> {
     let Ok(body) = serde_json::from_slice::<Json>(&body) else {
         let text = String::from_utf8_lossy(&body);
         return Err(CallError::Doubt(format!(

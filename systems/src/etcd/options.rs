@@ -5,7 +5,6 @@ use super::{CAPABILITIES, EtcdConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
@@ -30,10 +29,6 @@ pub(crate) struct EtcdOptions {
 impl ClientOptions for EtcdOptions {
     fn capabilities(&self) -> Vec<Capability> {
         CAPABILITIES.to_vec()
-    }
-
-    fn extensions(&self) -> Vec<Extension> {
-        Extension::COORDINATION.to_vec()
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {

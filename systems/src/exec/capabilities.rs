@@ -3,12 +3,14 @@
 use super::options::Declared;
 use super::protocol::Greeting;
 use crate::described::command::beginning;
+use elenchus_host::bounded::{self, Buffer, Streams};
 use elenchus_host::process_group::ProcessGroup;
 use std::collections::BTreeMap;
-use std::io::{self, Read, Seek};
+use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Each capability, with the requests that it needs. The others promise more than a request, and must be declared.
 const IMPLIED: &[(&str, &[&str])] = &[
@@ -37,7 +39,7 @@ const IMPLIED: &[(&str, &[&str])] = &[
 /// The first run may have to download and compile a driver.
 const GREETING_MAX: Duration = Duration::from_secs(300);
 /// The most bytes of its output that are read, and the most lines that an error shows.
-const OUTPUT_MAX: u64 = 1 << 20;
+const OUTPUT_MAX: usize = 1 << 20;
 const SHOWN_LINES_MAX: usize = 15;
 const LINE_CHARS_MAX: usize = 300;
 
@@ -85,30 +87,26 @@ fn implied_by(requests: &[String]) -> Vec<Declared> {
     names.map(|name| name.to_owned().try_into().expect("it is a capability")).collect()
 }
 
-/// Returns the output, and how the program ended. It uses no thread or signal handler, because the caller may fork.
+/// Returns the output, and how the program ended.
 fn run(command: &[String]) -> io::Result<(String, String)> {
-    let mut output = tempfile::tempfile()?;
+    // One pipe keeps the lines of both outputs in their order.
+    let (merged, its_end) = io::pipe()?;
     let mut program = Command::new(&command[0]);
-    program.args(&command[1..]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+    program.args(&command[1..]).stdin(Stdio::null()).stdout(its_end.try_clone()?).stderr(its_end);
     let group = ProcessGroup::new()?;
     let mut child = group.spawn(&mut program)?;
-    let began = Instant::now();
-    let ending = loop {
-        if let Some(status) = child.try_wait()? {
-            break status.to_string();
+    child.stdout = Some(OwnedFd::from(merged).into());
+    let mut output = Buffer::head(OUTPUT_MAX);
+    let streams = Streams { input: &mut io::empty(), outputs: [&mut output, &mut io::sink()] };
+    let ending = match bounded::wait(child, streams, GREETING_MAX, None) {
+        Ok(status) => status.to_string(),
+        Err(error) if !matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WriteZero) => {
+            return Err(error);
         }
-        if began.elapsed() > GREETING_MAX || output.metadata()?.len() > OUTPUT_MAX {
-            child.kill()?;
-            child.wait()?;
-            break "it did not exit at the end of its input".to_owned();
-        }
-        std::thread::sleep(Duration::from_millis(5));
+        Err(_) => "it did not exit at the end of its input".to_owned(),
     };
     group.kill_descendants();
-    let mut bytes = Vec::new();
-    output.rewind()?;
-    output.take(OUTPUT_MAX).read_to_end(&mut bytes)?;
-    Ok((String::from_utf8_lossy(&bytes).into_owned(), ending))
+    Ok((output.into_text(), ending))
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
-use elenchus_host::redirect::Redirects;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,10 +31,6 @@ pub struct ExecClient {
 impl ExecClient {
     /// Starts the program and sends `open` with its node. After an error the program is not ready, and
     /// nothing was sent to the system.
-    pub async fn open(program: &Program, process: Process) -> Result<ExecClient, Cause> {
-        ExecClient::launch(Launcher::new(Redirects::default()), program, process, Duration::MAX).await
-    }
-
     pub(super) async fn launch(
         launcher: Arc<Launcher>,
         program: &Program,

@@ -7,7 +7,6 @@ use crate::described::client::{
 use crate::described::description::{InvalidDescription, Secret};
 use crate::tls::Tls;
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -65,17 +64,8 @@ pub(crate) fn login_arguments(client: &ClientSpec) -> Vec<String> {
 
 impl ClientOptions for ExecOptions {
     fn capabilities(&self) -> Vec<Capability> {
-        let standard = self.capabilities.iter().filter_map(Declared::standard).map(Offered::capability);
-        standard
-            .chain(self.capabilities.contains(&Declared::ReadWrite).then_some(Capability::ReadWrite))
-            .collect()
-    }
-
-    fn extensions(&self) -> Vec<Extension> {
-        Extension::ALL
-            .into_iter()
-            .filter(|it| self.capabilities.contains(&Declared::Extension(*it)))
-            .collect()
+        let is_declared = |it: &Capability| self.capabilities.contains(&Declared::Capability(*it));
+        Capability::LISTABLE.into_iter().filter(is_declared).collect()
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {
@@ -116,89 +106,20 @@ impl ClientOptions for ExecOptions {
     }
 }
 
-/// A capability of a client program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Offered {
-    /// get, put, cas and delete.
-    Kv,
-    /// append.
-    Append,
-    /// peek.
-    Peek,
-    /// txn: several of those, atomically.
-    Txn,
-    /// lock and unlock.
-    Lock,
-    /// Each grant of a lock has a fencing token.
-    Fencing,
-    /// publish and watch.
-    Watch,
-}
-
-impl Offered {
-    const ALL: [Offered; 7] = [
-        Offered::Kv,
-        Offered::Append,
-        Offered::Peek,
-        Offered::Txn,
-        Offered::Lock,
-        Offered::Fencing,
-        Offered::Watch,
-    ];
-
-    /// All names.
-    pub fn names() -> Vec<&'static str> {
-        Offered::ALL.iter().map(|offered| offered.capability().name()).collect()
-    }
-
-    /// The capability with this name.
-    pub fn named(name: &str) -> Option<Offered> {
-        Offered::ALL.into_iter().find(|offered| offered.capability().name() == name)
-    }
-
-    /// The capability as workloads know it.
-    pub fn capability(self) -> Capability {
-        match self {
-            Offered::Kv => Capability::Kv,
-            Offered::Append => Capability::Append,
-            Offered::Peek => Capability::Peek,
-            Offered::Txn => Capability::Txn,
-            Offered::Watch => Capability::Watch,
-            Offered::Lock => Capability::Lock,
-            Offered::Fencing => Capability::Fencing,
-        }
-    }
-}
-
-/// A word of `capabilities`. [`Offered`] is frozen.
+/// A word of `capabilities`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) enum Declared {
-    Standard(Offered),
-    ReadWrite,
-    Extension(Extension),
+    Capability(Capability),
     /// What the program implements. A plan has that instead.
     Auto,
-}
-
-impl Declared {
-    fn standard(&self) -> Option<Offered> {
-        if let Declared::Standard(offered) = self { Some(*offered) } else { None }
-    }
 }
 
 impl TryFrom<String> for Declared {
     type Error = String;
 
     fn try_from(name: String) -> Result<Declared, String> {
-        let all = || {
-            Offered::ALL
-                .map(Declared::Standard)
-                .into_iter()
-                .chain(Extension::ALL.map(Declared::Extension))
-                .chain([Declared::ReadWrite, Declared::Auto])
-        };
+        let all = || Capability::LISTABLE.into_iter().map(Declared::Capability).chain([Declared::Auto]);
         all().find(|known| String::from(*known) == name).ok_or_else(|| {
             let known = Vec::from_iter(all().map(String::from)).join("`, `");
             format!("unknown variant `{name}`, expected one of `{known}`")
@@ -209,16 +130,14 @@ impl TryFrom<String> for Declared {
 impl From<Declared> for String {
     fn from(declared: Declared) -> String {
         match declared {
-            Declared::Standard(offered) => offered.capability().name().into(),
-            Declared::Extension(extension) => extension.name().into(),
-            Declared::ReadWrite => Capability::ReadWrite.name().into(),
+            Declared::Capability(capability) => capability.name().into(),
             Declared::Auto => "auto".into(),
         }
     }
 }
 
 fn default_declared() -> Vec<Declared> {
-    vec![Declared::Standard(Offered::Kv)]
+    vec![Declared::Capability(Capability::Kv)]
 }
 
 fn default_start_timeout() -> Span {

@@ -1,8 +1,8 @@
-//! A client's requests to one node, with the headers of their answers.
+//! A client's requests to one node.
 
-use super::{Answer, Connection, Message, RequestError, read_whole};
+use super::{Answer, Connection, Message, RequestError};
 use crate::proxy::Endpoint;
-use hyper::HeaderMap;
+
 use std::io;
 
 /// A connection that is replaced if the server has closed it between two requests.
@@ -12,26 +12,19 @@ pub(crate) struct Session {
     connection: Connection,
 }
 
-/// An answer with its headers, which the released [`Answer`] cannot hold.
-#[derive(Debug)]
-pub(crate) struct Reply {
-    pub answer: Answer,
-    headers: HeaderMap,
-}
-
 impl Session {
     pub async fn open(endpoint: &Endpoint) -> io::Result<Session> {
         Ok(Session { endpoint: endpoint.clone(), connection: Connection::to(endpoint).await? })
     }
 
     /// Sends this `Host` header instead of the endpoint's address.
-    pub fn with_host(mut self, host: &str) -> Session {
+    pub(crate) fn with_host(mut self, host: &str) -> Session {
         self.connection.address = host.into();
         self
     }
 
     /// Sends a message once, and reads the whole answer.
-    pub async fn send(&mut self, message: Message<'_>) -> Result<Reply, RequestError> {
+    pub async fn send(&mut self, message: Message<'_>) -> Result<Answer, RequestError> {
         // This request was not sent yet, so it can use a new connection.
         if self.connection.is_closed() {
             let opened = Connection::to(&self.endpoint).await;
@@ -40,15 +33,7 @@ impl Session {
             opened.address.clone_from(&self.connection.address);
             self.connection = opened;
         }
-        let mut response = self.connection.ask(message).await?;
-        let headers = std::mem::take(response.headers_mut());
-        Ok(Reply { answer: read_whole(response).await?, headers })
-    }
-}
-
-impl Reply {
-    pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
+        self.connection.send(message).await
     }
 }
 

@@ -4,7 +4,7 @@
 use super::description::Operation;
 use super::when::When;
 use crate::http::Answer;
-use crate::http::session::{Reply, describe};
+use crate::http::session::describe;
 use crate::stored_text::decode;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::value::Value;
@@ -80,10 +80,10 @@ pub(super) fn value(exchange: &Operation, answer: &Answer) -> Option<Value> {
 }
 
 /// The version in the answer to a get.
-pub(super) fn version(get: &Operation, reply: &Reply) -> Option<String> {
+pub(super) fn version(get: &Operation, answer: &Answer) -> Option<String> {
     match get.version_header() {
-        Some(name) => reply.header(name).map(str::to_owned),
-        None => text_at(&reply.answer, get.version.as_ref()?),
+        Some(name) => answer.header(name).map(str::to_owned),
+        None => text_at(answer, get.version.as_ref()?),
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     fn answer(status: u16, body: &str) -> Answer {
-        Answer { status, body: body.to_owned().into() }
+        Answer { status, headers: Default::default(), body: body.to_owned().into() }
     }
 
     #[test]

@@ -20,8 +20,8 @@ pub(crate) use placeholder::percent;
 
 use crate::described::client::ClientOptions;
 use crate::described::description::Secret;
-use crate::http::session::{Reply, Session};
-use crate::http::{Message, RequestError};
+use crate::http::session::Session;
+use crate::http::{Answer, Message, RequestError};
 use crate::proxy::Endpoint;
 use answer::Meaning;
 use description::{HttpOptions, Operation, Templates};
@@ -149,12 +149,12 @@ impl HttpClient {
             Ok(reply) => reply,
             Err(RequestError::Unsent(why) | RequestError::Doubt(why)) => return Outcome::not_done(why),
         };
-        match answer::meaning(&get, &reply.answer, &self.node.secrets) {
-            Meaning::Done => match answer::value(&get, &reply.answer) {
+        match answer::meaning(&get, &reply, &self.node.secrets) {
+            Meaning::Done => match answer::value(&get, &reply) {
                 Some(value) => Outcome::Ok((value, answer::version(&get, &reply))),
                 None => Outcome::info(format!(
                     "the answer has no value: {}",
-                    answer::said(&reply.answer, &self.node.secrets)
+                    answer::said(&reply, &self.node.secrets)
                 )),
             },
             Meaning::Absent => Outcome::Ok((Value::Nil, get.version_absent.clone())),
@@ -171,7 +171,7 @@ impl HttpClient {
     ) -> Outcome<Response> {
         let Some(exchange) = exchange else { return not_described(name) };
         match self.exchange(&exchange, values).await {
-            Ok(Reply { answer, .. }) => {
+            Ok(answer) => {
                 let meaning = answer::meaning(&exchange, &answer, &self.node.secrets);
                 meaning.outcome(|| Response::Done, Response::Value)
             }
@@ -236,7 +236,7 @@ impl HttpClient {
     }
 
     /// Sends one request once and reads its answer.
-    async fn exchange(&mut self, exchange: &Operation, values: &Values<'_>) -> Result<Reply, RequestError> {
+    async fn exchange(&mut self, exchange: &Operation, values: &Values<'_>) -> Result<Answer, RequestError> {
         let unsent = |why: String| RequestError::Unsent(why);
         let texts = exchange.texts().map_err(|(key, why)| unsent(format!("{key}: {why}")))?;
         let Templates { path, headers, body, kind } = texts;

@@ -18,6 +18,7 @@ const ODDS: u64 = 100;
 /// The most revisions in one message, as in etcd.
 const BATCH_MAX: Revision = 1_000;
 
+/// The keys with their revisions, the leases and the streams.
 pub struct Store {
     rng: Rng,
     head: Revision,
@@ -39,6 +40,7 @@ struct Stream {
 }
 
 impl Store {
+    /// An empty store.
     pub fn new(seed: Seed) -> Store {
         let (head, compacted, log, keys, streams, leases, delayed) = Default::default();
         Store {
@@ -53,10 +55,12 @@ impl Store {
         }
     }
 
+    /// Closes the streams of this client.
     pub fn disconnect(&mut self, client: u64) {
         self.streams.retain(|(owner, _), _| *owner != client);
     }
 
+    /// Executes one request of this client.
     pub fn execute(&mut self, now: Time, client: u64, op: &Op) -> Outcome<Reply> {
         self.leases.retain(|_, expiry| now < *expiry);
         if let Some((_, late)) = self.delayed.take_if(|(due, _)| *due <= now) {

@@ -4,11 +4,12 @@
 //! driver may reconnect within a millisecond.
 
 use super::call_log::{Calls, locked};
-use super::calls::{Effect, Kind, Message, Shape, Write, is_named};
+use super::calls::{Editor, Effect, Kind, Message, Shape, Write, is_named};
 use super::ledger::{Delivery, Ledger};
+use super::setup_calls::SetupCalls;
 use super::strike::Strike;
 use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Lull, Reply, Step};
-use elenchus_core::command_run::Repetition;
+use elenchus_core::command_run::{COMMAND, Repetition};
 use elenchus_core::origin::Origin;
 use elenchus_core::process::NodeId;
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +34,7 @@ struct State {
     matches: u64,
     /// For how long the last fault goes on to hit requests.
     refusal: Duration,
+    is_next_impossible: bool,
     strikes: Vec<Strike>,
     announce: UnboundedSender<Strike>,
     is_watching: bool,
@@ -43,12 +45,15 @@ struct State {
     /// For each caller and call, its last value since the first fault, and the longest time without one.
     values: BTreeMap<(String, String), (Instant, Duration)>,
     ledger: Ledger,
+    setup: Option<SetupCalls>,
 }
 
 /// A message, with the test and the lines that it belongs to.
 pub(super) struct Seen {
     pub message: Message,
     pub origin: Arc<Origin>,
+    /// The server that gets it, or has sent it.
+    pub server: Arc<str>,
 }
 
 /// One connection of an application.
@@ -67,6 +72,7 @@ impl CallFaults {
             pending: faults.into(),
             matches: 0,
             refusal: Duration::ZERO,
+            is_next_impossible: false,
             strikes: Vec::new(),
             announce,
             connections: 0,
@@ -75,8 +81,18 @@ impl CallFaults {
             recovery: BTreeMap::new(),
             values: BTreeMap::new(),
             ledger: Ledger::default(),
+            setup: None,
         };
         (CallFaults(Arc::new(Mutex::new(state))), strikes)
+    }
+
+    /// Keeps these calls of the command from all faults.
+    pub fn spare(&self, setup: SetupCalls) {
+        locked(&self.0).setup = Some(setup);
+    }
+
+    pub(super) fn spared(&self, caller: &str) -> Option<SetupCalls> {
+        if caller == COMMAND { locked(&self.0).setup.clone() } else { None }
     }
 
     /// The faults that have hit so far.
@@ -104,7 +120,16 @@ impl CallFaults {
             exchange,
             recovery: state.recovery.iter().flat_map(|(caller, calls)| calls.of(caller)).collect(),
             lulls: state.lulls(),
+            is_next_impossible: state.is_next_impossible,
         }
+    }
+
+    /// Whether a fault that has yet to hit may need to edit a new connection of this caller.
+    pub(super) fn may_edit(&self, caller: &str) -> bool {
+        locked(&self.0)
+            .pending
+            .iter()
+            .any(|fault| fault.caller == caller && Editor::carries_out(fault.action))
     }
 
     pub(super) fn connection(&self, caller: &str, node: &NodeId) -> Connection {
@@ -146,9 +171,10 @@ impl State {
     fn strike(&mut self, connection: &Connection, seen: &Seen) -> Option<Strike> {
         let Some(fault) = self.pending.front() else {
             let refuses = |last: &&Strike| {
-                last.fault.caller == connection.caller && last.began.elapsed() < self.refusal
+                let is_own_request = last.fault.caller == connection.caller && seen.reply().is_none();
+                is_own_request && last.server == seen.server && last.began.elapsed() < self.refusal
             };
-            return self.strikes.last().filter(refuses).filter(|_| seen.reply().is_none()).cloned();
+            return self.strikes.last().filter(refuses).cloned();
         };
         if fault.caller != connection.caller || !seen.is_meant_by(fault) {
             return None;
@@ -158,6 +184,11 @@ impl State {
             return None;
         }
         self.matches = 0;
+        if fault.action.is_refusal() && !seen.message.refusals.contains(&fault.action) {
+            self.is_next_impossible = true;
+            self.pending.clear();
+            return None;
+        }
         let strike = Strike::new(self.pending.pop_front()?, connection, seen);
         self.strikes.push(strike.clone());
         // The receiver is gone only after the end of the trial.
@@ -227,17 +258,21 @@ impl Seen {
     pub fn committed(&self) -> &[Write] {
         match &self.message.effect {
             Effect::Committed(writes) => writes,
-            Effect::None | Effect::Uncommitted => &[],
+            Effect::None | Effect::Unknown | Effect::Uncommitted => &[],
         }
     }
 
     fn is_meant_by(&self, fault: &CallFault) -> bool {
         let is_right_kind = match self.reply() {
             None => fault.action.is_at_request(),
-            Some(reply) => !fault.action.is_at_request() && fault.reply.is_none_or(|wanted| wanted == reply),
+            Some(_) if fault.action.is_at_request() => false,
+            Some(reply) => fault.reply.map_or(!self.message.is_interim, |wanted| wanted == reply),
         };
         let is_right_test = fault.test.is_none() || fault.test.as_deref() == self.origin.body();
-        is_right_kind && is_right_test && is_named(&fault.call, &self.message.name)
+        is_right_kind
+            && is_right_test
+            && fault.is_aimed_at(&self.server)
+            && is_named(&fault.call, &self.message.name)
     }
 }
 

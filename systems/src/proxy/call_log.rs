@@ -2,25 +2,35 @@
 
 use super::call_faults::Seen;
 use super::calls::Effect;
-use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, Occurrence, Sender, UNKNOWN_PROTOCOL};
+use super::test_events::TestEvents;
+use super::test_reach::{Place, Reach};
+use elenchus_core::application_call::{
+    ApplicationCall, Change, OTHER_CALLS, Occurrence, Sender, UNKNOWN_PROTOCOL,
+};
 use elenchus_core::call_fault::Reply;
+use elenchus_core::origin::Role;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Calls with further names share [`OTHER_CALLS`]. There are that many only if names contain ids that look like words.
-const NAMES_MAX: usize = 5_000;
+const NAMES_MAX: usize = 50_000;
 /// The further senders of a call count as one that is unknown.
-const SENDERS_MAX: usize = 200;
+const SENDERS_MAX: usize = 5_000;
+/// Beyond so many counts of messages in tests, those of the other tests are forgotten.
+const COUNTS_MAX: usize = 100_000;
 
 #[derive(Clone, Default)]
-pub(crate) struct CallLog(Arc<Mutex<Calls>>);
+pub(crate) struct CallLog {
+    state: Arc<Mutex<(Calls, Reach)>>,
+    events: TestEvents,
+}
 
 #[derive(Default)]
 pub(super) struct Calls {
     /// In the order in which they were first seen.
     all: Vec<ApplicationCall>,
-    positions: HashMap<(&'static str, String), usize>,
+    positions: HashMap<(Arc<str>, &'static str, String), usize>,
     /// How many messages of one call and kind there were in the body of each test.
     in_tests: BTreeMap<(usize, String, Option<Reply>), u64>,
 }
@@ -30,12 +40,29 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl CallLog {
+    pub fn new(events: &TestEvents) -> CallLog {
+        CallLog { events: events.clone(), ..CallLog::default() }
+    }
+
     pub fn calls(&self, caller: &str) -> Vec<ApplicationCall> {
-        locked(&self.0).of(caller)
+        let (calls, reach) = &*locked(&self.state);
+        let mut calls = calls.of(caller);
+        for (Place { call, sender, first }, tests) in reach.best_tests(&self.events) {
+            calls[call].senders[sender].firsts[first].tests = tests;
+        }
+        calls
     }
 
     pub(super) fn count(&self, seen: &Seen) {
-        locked(&self.0).count(seen);
+        let test = match seen.origin.role() {
+            Role::Fixture => None,
+            Role::Application | Role::Test => self.events.cause_of(&seen.origin),
+        };
+        let (calls, reach) = &mut *locked(&self.state);
+        let place = calls.count(seen);
+        if let Some(test) = test {
+            reach.add(place, test);
+        }
     }
 }
 
@@ -44,7 +71,8 @@ impl Calls {
         self.all.iter().map(|call| ApplicationCall { caller: caller.into(), ..call.clone() }).collect()
     }
 
-    pub fn count(&mut self, seen: &Seen) {
+    /// Returns the first occurrence that is like this one.
+    pub fn count(&mut self, seen: &Seen) -> Place {
         let position = self.position(seen);
         let call = &mut self.all[position];
         let reply = seen.reply();
@@ -58,6 +86,9 @@ impl Calls {
         *count += 1;
         let nth = *count;
         let in_test = seen.origin.body().map(|test| {
+            if self.in_tests.len() >= COUNTS_MAX {
+                self.in_tests.retain(|(_, other, _), _| other == test);
+            }
             let count = self.in_tests.entry((position, test.to_owned(), reply)).or_default();
             *count += 1;
             (test.to_owned(), *count)
@@ -65,22 +96,25 @@ impl Calls {
         if call.detail.is_empty() {
             call.detail.clone_from(&seen.message.detail);
         }
-        // Any exchange that cannot be decoded may be a write.
-        let may_be_write = call.protocol == UNKNOWN_PROTOCOL && reply == Some(Reply::Value);
-        let is_write = may_be_write || seen.message.effect != Effect::None;
-        let firsts = &mut sender(&mut call.senders, seen).firsts;
-        if firsts.iter().all(|first| (first.reply, first.is_write) != (reply, is_write)) {
-            firsts.push(Occurrence { reply, is_write, nth, in_test });
-        }
+        let refusals = seen.message.refusals.clone();
+        let own = Occurrence { reply, change: change(seen), refusals, nth, in_test, tests: Vec::new() };
+        let sender = sender(&mut call.senders, seen);
+        let firsts = &mut call.senders[sender].firsts;
+        let first = firsts.iter().position(|first| first.is_like(&own)).unwrap_or_else(|| {
+            firsts.push(own);
+            firsts.len() - 1
+        });
+        Place { call: position, sender, first }
     }
 
     fn position(&mut self, seen: &Seen) -> usize {
-        let mut key = (seen.message.protocol, seen.message.name.clone());
+        let mut key = (seen.server.clone(), seen.message.protocol, seen.message.name.clone());
         if self.all.len() >= NAMES_MAX && !self.positions.contains_key(&key) {
-            key.1 = OTHER_CALLS.into();
+            key.2 = OTHER_CALLS.into();
         }
-        *self.positions.entry(key).or_insert_with_key(|(protocol, name)| {
+        *self.positions.entry(key).or_insert_with_key(|(server, protocol, name)| {
             self.all.push(ApplicationCall {
+                server: server.to_string(),
                 protocol: (*protocol).into(),
                 name: name.clone(),
                 ..ApplicationCall::default()
@@ -90,24 +124,36 @@ impl Calls {
     }
 }
 
-/// The sender of a message among those of its call. It is added if it is new.
-fn sender<'s>(senders: &'s mut Vec<Sender>, seen: &Seen) -> &'s mut Sender {
+fn change(seen: &Seen) -> Change {
+    match &seen.message.effect {
+        // Any exchange that cannot be decoded may be a write.
+        _ if seen.message.protocol == UNKNOWN_PROTOCOL && seen.reply() == Some(Reply::Value) => {
+            Change::Committed
+        }
+        Effect::None => Change::None,
+        Effect::Uncommitted => Change::Uncommitted,
+        Effect::Committed(writes) if writes.iter().all(|write| write.is_idempotent) => Change::Idempotent,
+        Effect::Committed(_) | Effect::Unknown => Change::Committed,
+    }
+}
+
+/// The position of a message's sender among those of its call. It is added if it is new.
+fn sender(senders: &mut Vec<Sender>, seen: &Seen) -> usize {
     let way = seen.origin.path();
     let digest = || format!("{:08x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(&way) as u32);
     let path = if way.is_empty() { String::new() } else { digest() };
-    let line = seen.origin.frames.first().cloned();
-    let mut own = Sender { role: seen.origin.role(), path, line, firsts: Vec::new() };
+    let frames = seen.origin.frames.iter().take(way.len()).cloned().collect();
+    let mut own = Sender { role: seen.origin.role(), path, frames, ..Sender::default() };
     let find = |senders: &[Sender], own: &Sender| {
         senders.iter().position(|known| known.role == own.role && known.path == own.path)
     };
     if senders.len() >= SENDERS_MAX && find(senders, &own).is_none() {
         own = Sender::default();
     }
-    let position = find(senders, &own).unwrap_or_else(|| {
+    find(senders, &own).unwrap_or_else(|| {
         senders.push(own);
         senders.len() - 1
-    });
-    &mut senders[position]
+    })
 }
 
 #[cfg(test)]
@@ -120,7 +166,8 @@ mod tests {
         let log = CallLog::default();
         for length in (1..=NAMES_MAX + 10).chain([1]) {
             let mut conversation = Conversation::default();
-            let mut count = |message, _| log.count(&Seen { message, origin: Arc::default() });
+            let mut count =
+                |message, _| log.count(&Seen { message, origin: Arc::default(), server: Arc::default() });
             let mut watch = |side, bytes: &[u8]| conversation.watch(side, bytes, &mut count);
             let digits = length.to_string().into_bytes();
             let path =

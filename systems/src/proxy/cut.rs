@@ -1,5 +1,6 @@
 //! What a call fault does to its connection, once everything before its message has been delivered.
 
+use super::calls::http_refusal;
 use super::relay::reset;
 use super::strike::Strike;
 use elenchus_core::call_fault::Action;
@@ -36,6 +37,15 @@ pub(super) async fn end(mut client: TcpStream, mut node: TcpStream, strike: &Str
             drop(node);
             close(client).await;
         }
+        Action::Http429 | Action::Http503 => {
+            strike.end();
+            drop(node);
+            let response = http_refusal(strike.fault.action, &strike.fault.call);
+            let _ = client.write_all(response.as_bytes()).await;
+            close(client).await;
+        }
+        // They edit the traffic, and never cut it.
+        Action::Conflict | Action::ReadOnly => {}
         Action::Reset => {
             strike.end();
             reset([client, node]);

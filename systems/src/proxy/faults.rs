@@ -1,6 +1,6 @@
 //! The fault in force on a node's connections: which requests it affects, and how it ends.
 
-use elenchus_core::fault_spec::ConnectionFault;
+use elenchus_core::fault::ConnectionFault;
 use elenchus_core::random::{Rng, Seed};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -62,8 +62,6 @@ impl NodeFaults {
             ConnectionFault::DropRequest { .. } => Fate::Lost(Part::Request),
             ConnectionFault::DropReply { .. } => Fate::Lost(Part::Reply),
             ConnectionFault::Reset { .. } => Fate::Reset(*random.pick(&[Part::Request, Part::Reply])),
-            // A mode that the proxy lacks affects nothing, and so is reported as not hit.
-            _ => return None,
         };
         Some((fate, Hold { affected: active.affected.clone(), is_healed: active.is_healed.subscribe() }))
     }

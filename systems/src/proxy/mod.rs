@@ -7,9 +7,11 @@
 //! | module | purpose |
 //! |---|---|
 //! | `route`, `leader` | accept the connections to one address; those to whichever node leads |
+//! | `local_http` | takes the connections to the HTTP services that an application has started |
 //! | `relay` | forwards one connection, and disrupts it |
 //! | `tap` | watches one connection of an application |
 //! | `calls`, `call_log`, `ledger` | decode its calls; count them; count how often each write takes effect |
+//! | `setup_calls` | sets the calls of its set-up apart |
 //! | `test_events` | learns from the plugins of test runners where each call comes from |
 //! | `call_faults`, `cut`, `strike` | wait for the call that has a fault; do that to its connection; see what follows |
 //! | `faults` | the fault in force on a node, and the requests that it has affected |
@@ -21,32 +23,30 @@ mod cut;
 mod faults;
 mod leader;
 mod ledger;
+mod local_http;
 mod relay;
 mod route;
+mod setup_calls;
 mod strike;
 mod tap;
 mod test_events;
+mod test_reach;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use call_faults::CallFaults;
 pub(crate) use call_log::CallLog;
-#[doc(hidden)]
 pub use calls::is_named;
-#[doc(hidden)]
 pub use cut::{DELAY_MAX, SILENCE_MAX};
-#[doc(hidden)]
 pub use leader::LeaderQuestion;
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
-#[doc(hidden)]
+pub use setup_calls::SetupCalls;
 pub use strike::Strike;
 pub(crate) use tap::Caller;
-#[doc(hidden)]
 pub use test_events::TestEvents;
 
 use elenchus_core::cluster::HeldBack;
-use elenchus_core::fault_spec::ConnectionFault;
+use elenchus_core::fault::ConnectionFault;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
@@ -66,7 +66,6 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 /// Connects to a `host:port` of a node. After an error, nothing was sent.
-#[doc(hidden)]
 pub type Dialer = Arc<dyn Fn(NodeId, String) -> Dialling + Send + Sync + RefUnwindSafe>;
 type Dialling = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
@@ -103,7 +102,6 @@ impl ConnectionProxy {
     }
 
     /// The same proxy, which reaches the nodes in this way.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_dialer(mut self, dialer: Dialer) -> ConnectionProxy {
         self.dialer = Some(dialer);
@@ -111,7 +109,6 @@ impl ConnectionProxy {
     }
 
     /// The same proxy for a trial that disrupts no connections. Clients that can use its dialer themselves bypass it.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_faults(mut self) -> ConnectionProxy {
         self.has_faults = false;

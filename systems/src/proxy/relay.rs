@@ -2,7 +2,7 @@
 //!
 //! Each side receives a prefix of what the other sent. A stream that lost bytes always ends with a reset:
 //! after an orderly close, a truncated message could pass for a complete one. Only a call fault, which knows where a
-//! message ends, may close it.
+//! message ends, may close it or edit it.
 
 use super::calls::Side;
 use super::cut::{self, Cut};
@@ -10,6 +10,7 @@ use super::faults::{Fate, Hold, NodeFaults, Part};
 use super::strike::Strike;
 use super::tap::Tap;
 use elenchus_core::call_fault::Action;
+use std::borrow::Cow;
 use std::future::pending;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -47,11 +48,11 @@ pub(super) struct Observers<'o> {
 }
 
 impl Observers<'_> {
-    fn watch(&self, side: Side, bytes: &[u8]) -> Option<Cut> {
+    fn watch<'b>(&self, side: Side, bytes: &'b [u8]) -> (Cow<'b, [u8]>, Option<Cut>) {
         if side == Side::Client {
             self.requests.fetch_add(1, Ordering::Relaxed);
         }
-        self.tap.as_ref()?.watch(side, bytes)
+        self.tap.as_ref().map_or((bytes.into(), None), |tap| tap.watch(side, bytes))
     }
 }
 
@@ -119,8 +120,9 @@ async fn forward(
                 let _ = to_node.shutdown().await;
                 return Ok(());
             }
-            let request = &buffer[..length];
-            if let Some(Cut { at, strike }) = observers.watch(Side::Client, request) {
+            let (request, cut) = observers.watch(Side::Client, &buffer[..length]);
+            let request = &*request;
+            if let Some(Cut { at, strike }) = cut {
                 // The fault happens even if the node is gone.
                 let _ = to_node.write_all(&request[..at]).await;
                 return Err(Stop::Call(Box::new(strike)));
@@ -149,8 +151,9 @@ async fn forward(
             if length == 0 && is_node_reset.load(Ordering::Relaxed) {
                 return Err(Stop::Broken);
             }
-            let mut reply = &buffer[..length];
-            if let Some(Cut { at, strike }) = observers.watch(Side::Server, reply) {
+            let (reply, cut) = observers.watch(Side::Server, &buffer[..length]);
+            let mut reply = &*reply;
+            if let Some(Cut { at, strike }) = cut {
                 let _ = to_client.write_all(&reply[..at]).await;
                 if strike.fault.action != Action::DelayReply {
                     return Err(Stop::Call(Box::new(strike)));

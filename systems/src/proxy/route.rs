@@ -91,7 +91,7 @@ impl Endpoint {
     }
 
     /// The same endpoint, for which [`connect`](Self::connect) uses TLS if there is a connector.
-    pub fn with_tls(self, tls: Option<TlsConnector>) -> Endpoint {
+    pub(crate) fn with_tls(self, tls: Option<TlsConnector>) -> Endpoint {
         Endpoint { tls, ..self }
     }
 

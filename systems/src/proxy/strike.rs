@@ -2,7 +2,8 @@
 
 use super::call_faults::{Connection, Seen};
 use super::calls::Write;
-use elenchus_core::call_fault::{Action, CallFault, Hit};
+use elenchus_core::call_fault::{Action, CallFault, Hit, Reply};
+use elenchus_core::command_run::COMMAND;
 use elenchus_core::origin::Origin;
 use elenchus_core::process::NodeId;
 use std::collections::BTreeSet;
@@ -13,14 +14,17 @@ use tokio::sync::watch;
 /// The proxy carries out what happens to its connection, and the trial the rest.
 #[derive(Clone)]
 pub struct Strike {
+    /// What was planned.
     pub fault: CallFault,
     /// The node to which the call went.
     pub node: NodeId,
+    pub(super) server: Arc<str>,
     pub(super) began: Instant,
     connection: u64,
     call: String,
     origin: Arc<Origin>,
     detail: String,
+    holds_job: bool,
     /// The digest of the request whose reply it has hit.
     request: Option<u64>,
     course: watch::Sender<Course>,
@@ -37,6 +41,8 @@ struct Course {
     repeated_write: Option<String>,
     resent_write: Option<String>,
     retried: Option<Instant>,
+    /// A server that is still starting answers with errors, after which the caller goes on waiting.
+    has_retry_succeeded: bool,
     /// Whether another connection has made the same call during a delay.
     has_rival: bool,
     /// The calls whose writes other connections have committed during a delay.
@@ -50,11 +56,13 @@ impl Strike {
         Strike {
             fault,
             node: connection.node.clone(),
+            server: seen.server.clone(),
             began: Instant::now(),
             connection: connection.number,
             call: seen.message.name.clone(),
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
+            holds_job: seen.message.holds_job,
             request: seen.message.request,
             course: watch::Sender::new(course),
         }
@@ -65,9 +73,14 @@ impl Strike {
         self.course.send_modify(|course| _ = course.ended.get_or_insert_with(Instant::now));
     }
 
+    /// Waits until the fault has ended.
     pub async fn ended(&self) {
         // It has a sender itself, so the channel cannot close.
         let _ = self.course.subscribe().wait_for(|course| course.ended.is_some()).await;
+    }
+
+    pub(super) fn is_in_force(&self) -> bool {
+        self.course.borrow().ended.is_none()
     }
 
     /// Ends it, because the caller has closed the connection.
@@ -94,18 +107,25 @@ impl Strike {
     /// Notes a later message on any connection.
     pub(super) fn follow(&self, connection: &Connection, seen: &Seen) {
         let is_delay = self.fault.action == Action::DelayReply;
+        // The same request to another server is no repetition.
+        let is_same_server = seen.server == self.server;
+        // Neither is one that a later test makes.
+        let is_of_later_test = connection.caller == COMMAND
+            && self.origin.body().zip(seen.origin.body()).is_some_and(|(own, other)| own != other);
         self.course.send_modify(|course| {
             let was_awaited = course.ended.is_some() && !course.has_given_up && course.overtaken_by.is_none();
             let has_had_reply = is_delay && was_awaited;
+            let may_be_retry = is_same_server && !is_of_later_test && !has_had_reply;
             let is_repeated = |write: &&Write| !write.is_idempotent && course.withheld.contains(write);
-            if let Some(write) = seen.committed().iter().find(is_repeated).filter(|_| !has_had_reply) {
+            if may_be_retry && let Some(write) = seen.committed().iter().find(is_repeated) {
                 course.repeated_write.get_or_insert(write.call.clone());
             }
-            if !has_had_reply && self.is_resent(course, seen) {
+            if may_be_retry && self.is_resent(course, seen) {
                 course.resent_write.get_or_insert(seen.message.name.clone());
             }
-            if !has_had_reply && self.is_reply_to_retry(connection, seen) {
-                course.retried.get_or_insert_with(Instant::now);
+            if may_be_retry && !course.has_retry_succeeded && self.is_reply_to_retry(connection, seen) {
+                course.retried = Some(Instant::now());
+                course.has_retry_succeeded = seen.reply() != Some(Reply::Error);
             }
             if is_delay {
                 self.look_for_race(course, connection, seen);
@@ -154,6 +174,7 @@ impl Strike {
             fault: self.fault.clone(),
             origin: Origin::clone(&self.origin),
             detail: self.detail.clone(),
+            holds_job: self.holds_job,
             before_end_ms: ms(Instant::now()),
             lasted_ms: course.ended.map(ms),
             has_given_up: course.has_given_up,

@@ -4,12 +4,13 @@
 
 use super::call_log::locked;
 use elenchus_core::origin::Origin;
-use elenchus_core::test_report::{TestEvent, TestPhase};
+use elenchus_core::test_report::{TestEvent, TestOutcome, TestPhase};
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 /// A longer line is no event.
 const LINE_BYTES_MAX: u64 = 4 << 20;
@@ -20,7 +21,11 @@ const RELEASED_BYTES: u64 = 16 << 20;
 
 /// By default there is no file, and no call has an origin.
 #[derive(Clone, Default)]
-pub struct TestEvents(Option<Arc<Mutex<Reader>>>);
+pub struct TestEvents {
+    reader: Option<Arc<Mutex<Reader>>>,
+    /// For a worker, those of the command.
+    of_command: Option<Arc<TestEvents>>,
+}
 
 struct Reader {
     file: BufReader<File>,
@@ -32,8 +37,10 @@ struct Reader {
     /// The last one without a port, until a connection claims it. It must not stick to the calls of other programs.
     unclaimed: Option<Arc<Origin>>,
     claimed: HashMap<u16, Arc<Origin>>,
-    /// The phase of each test that has not ended, by its process and name.
-    running: BTreeMap<(u32, String), TestPhase>,
+    /// The phase and the beginning of each test that has not ended, by its process and name.
+    running: BTreeMap<(u32, String), (TestPhase, Instant)>,
+    /// Those of the tests that have passed.
+    durations: HashMap<String, Duration>,
     results: Vec<TestEvent>,
     /// The last name of a test, and the same without secrets.
     last_name: (String, String),
@@ -51,10 +58,38 @@ impl TestEvents {
             unclaimed: None,
             claimed: HashMap::new(),
             running: BTreeMap::new(),
+            durations: HashMap::new(),
             results: Vec::new(),
             last_name: Default::default(),
         };
-        Ok(TestEvents(Some(Arc::new(Mutex::new(reader)))))
+        Ok(TestEvents { reader: Some(Arc::new(Mutex::new(reader))), of_command: None })
+    }
+
+    /// Makes them a worker's, whose calls belong to the test that the command is running.
+    pub fn beside(self, command: &TestEvents) -> TestEvents {
+        TestEvents { of_command: Some(Arc::new(command.clone())), ..self }
+    }
+
+    /// Reads the new events. They have no time of their own, so tests are timed as precisely as this is called often.
+    pub fn catch_up(&self) {
+        self.with(|_| ());
+    }
+
+    pub(super) fn is_of_worker(&self) -> bool {
+        self.of_command.is_some()
+    }
+
+    /// The test that has caused a call from this origin.
+    pub(super) fn cause_of(&self, origin: &Origin) -> Option<String> {
+        match &self.of_command {
+            Some(command) => command.current_test().test.clone(),
+            None => origin.body().map(Into::into),
+        }
+    }
+
+    /// How long a test of the command took; `None` unless it has passed.
+    pub(super) fn duration_of(&self, test: &str) -> Option<Duration> {
+        self.of_command.as_deref().unwrap_or(self).with(|reader| reader.durations.get(test).copied())
     }
 
     /// The events about runners and results since the last time. All processes that wrote them must have ended.
@@ -85,7 +120,7 @@ impl TestEvents {
     }
 
     fn with<T: Default>(&self, look: impl FnOnce(&mut Reader) -> T) -> T {
-        let Some(reader) = &self.0 else { return T::default() };
+        let Some(reader) = &self.reader else { return T::default() };
         let mut reader = locked(reader);
         reader.catch_up();
         look(&mut reader)
@@ -119,10 +154,16 @@ impl Reader {
         match event {
             TestEvent::Send { port: Some(port), origin } => _ = self.sends.insert(port, origin.into()),
             TestEvent::Send { port: None, origin } => self.unclaimed = Some(origin.into()),
-            TestEvent::Phase { pid, test, phase } => _ = self.running.insert((pid, test), phase),
+            TestEvent::Phase { pid, test, phase } => {
+                self.running.entry((pid, test)).or_insert((phase, Instant::now())).0 = phase;
+            }
             result => {
-                if let TestEvent::End { pid, test, .. } = &result {
-                    self.running.remove(&(*pid, test.clone()));
+                if let TestEvent::End { pid, test, outcome, .. } = &result
+                    && let Some((_, began)) = self.running.remove(&(*pid, test.clone()))
+                    && *outcome == TestOutcome::Passed
+                    && self.durations.len() < RESULTS_MAX
+                {
+                    self.durations.insert(test.clone(), began.elapsed());
                 }
                 if self.results.len() < RESULTS_MAX {
                     self.results.push(result);
@@ -141,7 +182,7 @@ impl Reader {
 
     fn only_test(&self) -> Arc<Origin> {
         let only = self.running.first_key_value().filter(|_| self.running.len() == 1);
-        let origin = only.map(|((_, test), phase)| Origin {
+        let origin = only.map(|((_, test), (phase, _))| Origin {
             test: Some(test.clone()),
             phase: Some(*phase),
             frames: Vec::new(),

@@ -22,7 +22,10 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects and logs in; `None` if the server is a replica.
-    pub async fn to_primary(endpoint: &Endpoint, login: Option<&Login>) -> Result<Option<Connection>, Cause> {
+    pub(crate) async fn to_primary(
+        endpoint: &Endpoint,
+        login: Option<&Login>,
+    ) -> Result<Option<Connection>, Cause> {
         let settings = RedisConnectionInfo::default().set_skip_set_lib_name();
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let opened = MultiplexedConnection::new_with_config(&settings, endpoint.connect().await?, config);
@@ -68,7 +71,7 @@ impl Connection {
 
     /// Sends a command, and returns its reply and whether the server was still a primary after it.
     /// `REPLICAOF` and `FAILOVER` leave the connections of clients open.
-    pub async fn send_with_role(&mut self, command: Cmd) -> Result<(Reply, bool), Cause> {
+    pub(crate) async fn send_with_role(&mut self, command: Cmd) -> Result<(Reply, bool), Cause> {
         let mut both = redis::pipe();
         both.add_command(command).add_command(hello());
         let replies = self.commands.send_packed_commands(&both, 0, 2).await;

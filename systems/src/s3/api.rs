@@ -1,8 +1,8 @@
 //! Signed requests to a bucket, and what their errors mean.
 
 use super::signature::Credentials;
-use crate::http::session::{Reply, Session, describe};
-use crate::http::{Message, RequestError};
+use crate::http::session::{Session, describe};
+use crate::http::{Answer, Message, RequestError};
 use crate::http_client::percent;
 use crate::proxy::Endpoint;
 use elenchus_core::outcome::{Cause, Outcome};
@@ -86,7 +86,7 @@ impl Api {
         key: &str,
         headers: &[(&str, &str)],
         body: String,
-    ) -> Result<Reply, Error> {
+    ) -> Result<Answer, Error> {
         // Without a key, the request would be for the bucket itself, and a server may resolve `..`.
         if key.split('/').any(|part| matches!(part, "" | "." | "..")) {
             return Err(Error::NotDone(format!("`{key}` is not a safe name for an object").into()));
@@ -96,13 +96,13 @@ impl Api {
     }
 
     /// Sends a GET for the bucket. The parameters must be sorted by name.
-    pub async fn query(&mut self, parameters: &[(&str, &str)]) -> Result<Reply, Error> {
+    pub async fn query(&mut self, parameters: &[(&str, &str)]) -> Result<Answer, Error> {
         let pairs = parameters.iter().map(|(name, value)| format!("{name}={}", percent(value, false)));
         let path = format!("/{}?{}", self.bucket.name, Vec::from_iter(pairs).join("&"));
         self.send(Message { method: "GET", path: &path, headers: &[], body: String::new() }).await
     }
 
-    async fn send(&mut self, message: Message<'_>) -> Result<Reply, Error> {
+    async fn send(&mut self, message: Message<'_>) -> Result<Answer, Error> {
         let credentials = self.bucket.credentials.as_ref();
         let added =
             credentials.map(|it| it.sign(&self.host, &message, SystemTime::now())).unwrap_or_default();
@@ -111,15 +111,14 @@ impl Api {
         let success = if message.method == "DELETE" { &[200, 204][..] } else { &[200] };
         // A store may send its status early, and report in the body that the write failed after all.
         let is_write = message.method != "GET";
-        let has_failed =
-            |reply: &Reply| is_write && reply.answer.body.windows(7).any(|text| text == b"<Error>");
+        let has_failed = |reply: &Answer| is_write && reply.body.windows(7).any(|text| text == b"<Error>");
         let reply = match self.session.send(Message { headers: &headers, ..message }).await {
-            Ok(reply) if success.contains(&reply.answer.status) && !has_failed(&reply) => return Ok(reply),
+            Ok(reply) if success.contains(&reply.status) && !has_failed(&reply) => return Ok(reply),
             Ok(reply) => reply,
             Err(RequestError::Unsent(why)) => return Err(Error::NotDone(why.into())),
             Err(RequestError::Doubt(why)) => return Err(Error::Indeterminate(why.into())),
         };
-        let (status, body) = (reply.answer.status, String::from_utf8_lossy(&reply.answer.body));
+        let (status, body) = (reply.status, String::from_utf8_lossy(&reply.body));
         let field = |name| elements(&body, name).next().unwrap_or_default();
         let code = field("Code");
         // The other fields repeat the request, with its credentials.

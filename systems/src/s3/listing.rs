@@ -62,7 +62,7 @@ pub(super) async fn names(api: &mut Api, prefix: &str) -> Result<Vec<String>, Ca
         let mut query = Vec::from_iter(token.as_deref().map(|token| ("continuation-token", token)));
         query.extend([("list-type", "2"), ("max-keys", PAGE_KEYS), ("prefix", prefix)]);
         let reply = api.query(&query).await?;
-        let page = String::from_utf8_lossy(&reply.answer.body);
+        let page = String::from_utf8_lossy(&reply.body);
         if !page.trim_end().ends_with("</ListBucketResult>") {
             return Err("the answer is not a complete listing".into());
         }

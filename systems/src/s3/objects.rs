@@ -18,7 +18,7 @@ pub(super) struct Object {
 pub(super) async fn get(api: &mut Api, key: &str) -> Result<Option<Object>, Cause> {
     match api.object("GET", key, &[], String::new()).await {
         Ok(reply) => {
-            let text = String::from_utf8_lossy(&reply.answer.body).into_owned();
+            let text = String::from_utf8_lossy(&reply.body).into_owned();
             Ok(Some(Object { text, etag: reply.header("etag").map(str::to_owned) }))
         }
         Err(Error::NoSuchKey(_)) => Ok(None),

@@ -1,5 +1,6 @@
 //! The keys of `client = { kind = "postgres" }` and `client = { kind = "mysql" }`.
 
+use super::usage::{Form, Route};
 use crate::described::client::default_address;
 use crate::described::description::{InvalidDescription, Secret};
 use crate::tls::TlsOptions;
@@ -39,6 +40,23 @@ pub struct SqlDescription {
     /// by default those of the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
+    /// Where the clients send their requests.
+    #[serde(default, skip_serializing_if = "Route::is_node")]
+    pub route: Route,
+    /// The ways in which they write requests in SQL.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statements: Vec<Form>,
+    /// Whether the MySQL client prepares statements, or sends them as text.
+    #[serde(default = "prepare", skip_serializing_if = "is_true")]
+    pub prepare: bool,
+}
+
+fn prepare() -> bool {
+    true
+}
+
+fn is_true(value: &bool) -> bool {
+    *value
 }
 
 /// Whether connections are encrypted, and what is checked.

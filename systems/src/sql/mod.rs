@@ -33,11 +33,9 @@ mod postgres;
 mod replicas;
 mod requests;
 mod route;
-#[doc(hidden)]
 pub mod rows;
 mod session;
 mod tls;
-#[doc(hidden)]
 pub mod usage;
 
 use crate::proxy::Endpoint;
@@ -59,10 +57,11 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tls::Encryption;
-use usage::{Route, Usage};
+use usage::Route;
 
 /// The capabilities of its clients.
-pub const CAPABILITIES: &[Capability] = &[Capability::Kv, Capability::Append, Capability::Txn];
+pub const CAPABILITIES: &[Capability] =
+    &[Capability::Kv, Capability::Append, Capability::Txn, Capability::Predicates];
 
 /// Opens clients of a database.
 pub struct SqlConnector {
@@ -82,20 +81,12 @@ impl SqlConnector {
         nodes: impl IntoIterator<Item = (NodeId, String)>,
     ) -> SqlConnector {
         let nodes = nodes.into_iter().map(|(node, address)| (node, Endpoint::direct(address)));
-        SqlConnector::to(
-            protocol,
-            description,
-            &Usage::default(),
-            password,
-            &description.tls_options(),
-            nodes.collect(),
-        )
+        SqlConnector::to(protocol, description, password, &description.tls_options(), nodes.collect())
     }
 
     fn to(
         protocol: Protocol,
         description: &SqlDescription,
-        usage: &Usage,
         password: Option<String>,
         tls: &TlsOptions,
         nodes: Vec<(NodeId, Endpoint)>,
@@ -109,8 +100,8 @@ impl SqlConnector {
             let port = port.parse().map_err(|_| Cause::from(format!("{address} has an invalid port")))?;
             let (password, description) = (password.clone(), description.clone());
             let encryption = encryption.clone()?;
-            let (prepare, schema) = (usage.prepare, OnceCell::new());
-            let autocommit = usage.statements.contains(&usage::Form::Autocommit);
+            let (prepare, schema) = (description.prepare, OnceCell::new());
+            let autocommit = description.statements.contains(&usage::Form::Autocommit);
             Ok(Settings {
                 host,
                 port,
@@ -131,8 +122,8 @@ impl SqlConnector {
             protocol,
             nodes: nodes.collect(),
             log: Rc::default(),
-            route: usage.route,
-            forms: Forms::new(&usage.statements).into(),
+            route: description.route,
+            forms: Forms::new(&description.statements).into(),
         }
     }
 

@@ -1,15 +1,14 @@
 //! The client kinds `postgres` and `mysql`, which have the same keys.
 
 use super::description::{Protocol, SqlDescription};
-use super::usage::{Form, Usage};
+use super::usage::Form;
 use super::{CAPABILITIES, SqlConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+
 use std::path::Path;
 use std::rc::Rc;
 
@@ -17,7 +16,7 @@ pub(crate) const POSTGRES: ClientKind = ClientKind::new::<PostgresOptions>(
     "postgres",
     "SQL over the PostgreSQL protocol: PostgreSQL, CockroachDB, YugabyteDB",
 )
-// `tls` and `tls-ca` are fields of the released `SqlDescription`.
+// `tls` and `tls-ca` are fields of `SqlDescription`.
 .with_tls_keys(&["tls-cert", "tls-key"]);
 pub(crate) const MYSQL: ClientKind =
     ClientKind::new::<MysqlOptions>("mysql", "SQL over the MySQL protocol: MySQL, MariaDB, TiDB");
@@ -27,35 +26,9 @@ pub(crate) type MysqlOptions = SqlOptions<false>;
 
 /// The protocol is part of the type, because it is not a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "Value")]
+#[serde(transparent)]
 pub(crate) struct SqlOptions<const IS_POSTGRES: bool> {
-    #[serde(flatten)]
     pub keys: SqlDescription,
-    #[serde(flatten)]
-    pub usage: Usage,
-}
-
-impl<const IS_POSTGRES: bool> From<SqlDescription> for SqlOptions<IS_POSTGRES> {
-    fn from(keys: SqlDescription) -> Self {
-        SqlOptions { keys, usage: Usage::default() }
-    }
-}
-
-/// Flattened fields would accept unknown keys.
-impl<const IS_POSTGRES: bool> TryFrom<Value> for SqlOptions<IS_POSTGRES> {
-    type Error = String;
-
-    fn try_from(mut keys: Value) -> Result<Self, String> {
-        let usage = ["route", "statements", "prepare"]
-            .iter()
-            .filter_map(|key| keys.as_object_mut()?.remove_entry(*key));
-        let usage = serde_json::from_value(usage.collect()).map_err(|error| error.to_string())?;
-        let keys = serde_json::from_value(keys).map_err(|error| match error.to_string() {
-            text if text.ends_with("`tls-ca`") => text + ", `route`, `statements`, `prepare`",
-            text => text,
-        })?;
-        Ok(SqlOptions { keys, usage })
-    }
 }
 
 impl<const IS_POSTGRES: bool> SqlOptions<IS_POSTGRES> {
@@ -65,14 +38,6 @@ impl<const IS_POSTGRES: bool> SqlOptions<IS_POSTGRES> {
 impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
     fn capabilities(&self) -> Vec<Capability> {
         CAPABILITIES.to_vec()
-    }
-
-    fn extensions(&self) -> Vec<Extension> {
-        vec![Extension::Predicates]
-    }
-
-    fn sql_usage(&self) -> Usage {
-        self.usage.clone()
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {
@@ -89,7 +54,7 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
         let filled =
             SqlDescription { user: fill(&keys.user), database: fill(&keys.database), ..keys.clone() };
         let endpoints = nodes.endpoints(&keys.address)?;
-        Ok(Rc::new(SqlConnector::to(Self::PROTOCOL, &filled, &self.usage, password, &nodes.tls(), endpoints)))
+        Ok(Rc::new(SqlConnector::to(Self::PROTOCOL, &filled, password, &nodes.tls(), endpoints)))
     }
 
     fn routes_itself(&self) -> bool {
@@ -97,11 +62,11 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
-        if IS_POSTGRES && !self.usage.prepare {
+        if IS_POSTGRES && !self.keys.prepare {
             let what = "only `mysql` clients can turn it off; remove the key".into();
             return Err(InvalidDescription { key: "client.prepare".into(), what });
         }
-        if IS_POSTGRES && self.usage.statements.contains(&Form::Autocommit) && !self.usage.route.is_node() {
+        if IS_POSTGRES && self.keys.statements.contains(&Form::Autocommit) && !self.keys.route.is_node() {
             let what = "`autocommit` fixes the level of a connection, which a standby may refuse; remove it or `route`".into();
             return Err(InvalidDescription { key: "client.statements".into(), what });
         }

@@ -9,6 +9,7 @@ use elenchus_core::rows::Step;
 
 pub(super) const TABLE: &str = "elenchus_rows";
 
+/// The statements that create the table.
 pub fn create_table(protocol: Protocol, table: &str, is_shared: bool) -> Vec<String> {
     let (column, trial) = if is_shared { ("trial BIGINT, ", "trial, ") } else { ("", "") };
     let create = format!(
@@ -22,6 +23,7 @@ pub fn create_table(protocol: Protocol, table: &str, is_shared: bool) -> Vec<Str
     }
 }
 
+/// The SQL of one step.
 pub fn statement(table: &str, trial: Option<u64>, step: &Step) -> String {
     let scope = trial.map_or("WHERE".into(), |trial| format!("WHERE trial = {trial} AND"));
     match *step {

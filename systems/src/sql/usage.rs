@@ -1,32 +1,9 @@
-//! The keys `route`, `statements` and `prepare`. They are kept apart, because the released
-//! [`SqlDescription`](super::description::SqlDescription) cannot get new fields.
+//! Where the clients send their requests, and as which statements: the values of the keys `route` and `statements`.
 
 use super::description::Protocol;
 use serde::{Deserialize, Serialize};
 
-/// Where the clients send their requests, and as which statements.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Usage {
-    #[serde(skip_serializing_if = "Route::is_node")]
-    pub route: Route,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub statements: Vec<Form>,
-    /// Whether the MySQL client prepares statements, or sends them as text.
-    #[serde(skip_serializing_if = "is_true")]
-    pub prepare: bool,
-}
-
-impl Default for Usage {
-    fn default() -> Usage {
-        Usage { route: Route::Node, statements: Vec::new(), prepare: true }
-    }
-}
-
-fn is_true(value: &bool) -> bool {
-    *value
-}
-
+/// Where the clients send their requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Route {
@@ -40,6 +17,7 @@ pub enum Route {
 }
 
 impl Route {
+    /// Whether every request goes to the client's own node.
     pub fn is_node(&self) -> bool {
         *self == Route::Node
     }
@@ -48,6 +26,7 @@ impl Route {
 /// A way to write a request in SQL. `docs/reference/sql.md` has the statements and the sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "the manual has a row for each")]
 pub enum Form {
     Upsert,
     Insert,

@@ -5,7 +5,6 @@ use super::{CAPABILITIES, ZooKeeperConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
@@ -62,10 +61,6 @@ fn is_valid_root(root: &str) -> bool {
 impl ClientOptions for ZooKeeperOptions {
     fn capabilities(&self) -> Vec<Capability> {
         CAPABILITIES.to_vec()
-    }
-
-    fn extensions(&self) -> Vec<Extension> {
-        vec![Extension::Revisions, Extension::Lease]
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {

@@ -4,7 +4,7 @@
 
 use crate::{certificates, needs, ports};
 use elenchus_core::client::{Client, Request, Response};
-use elenchus_core::fault_spec::ConnectionFault;
+use elenchus_core::fault::ConnectionFault;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::random::Seed;

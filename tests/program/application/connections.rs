@@ -155,9 +155,22 @@ fn gate_only_the_summary_of_a_hunt_lists_the_other_servers() {
     let Some(project) = with_redis(User::Myself) else { return };
     let other = OwnServer::new();
     let script = format!("echo noisy; echo mail >/dev/tcp/127.0.0.1/{}; {PING}", other.port());
-    let hunt = project.with_script("hunt --system redis --jobs 1 --budget 8s --fail-on invalid", &script);
+    // On a busy machine, the recordings take ten seconds, and a fault must follow them.
+    let hunt = project.with_script("hunt --system redis --jobs 1 --budget 40s --fail-on invalid", &script);
     hunt.expect(0, &[&format!("every run repeats that: 127.0.0.1:{}", other.port())]);
     assert!(!hunt.said.contains("\nnoisy"), "{}", hunt.said);
+}
+
+#[test]
+fn tests_that_use_a_container_engine_instead_of_the_cluster_are_refused() {
+    let Some(project) = with_redis(User::Myself) else { return };
+    let _engine = UnixListener::bind(project.directory().join("docker.sock")).expect("our own directory");
+    let uses_engine = r#"python3 -c 'from socket import *; s = socket(AF_UNIX); s.connect("docker.sock"); s.send(b"GET /_ping HTTP/1.1\r\n\r\n")'"#;
+    project
+        .with_script("test --system redis", uses_engine)
+        .expect(2, &["as with Testcontainers", "ELENCHUS_TRIAL_DIR"]);
+    let uses_both = format!("{uses_engine} && {PING}");
+    project.with_script("test --system redis", &uses_both).expect(0, &[]);
 }
 
 #[test]

@@ -38,7 +38,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 def call(method, path):
     connection = http.client.HTTPConnection(os.environ["JOBS_URL"], timeout=1)
     connection.request(method, path)
-    return connection.getresponse().read()
+    response = connection.getresponse()
+    if response.status in (429, 503):
+        raise ConnectionRefusedError(response.reason)
+    return response.read()
 
 
 def count_orders(path, mode):

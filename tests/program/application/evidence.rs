@@ -1,7 +1,9 @@
 //! Verdicts that follow from what the tests and the server did, whatever the wording.
 
+use super::runners::has_modules;
 use super::sweeps::{LOST_REPLY, counter};
 use super::{ASK, Project};
+use crate::common::is_here;
 use crate::common::live::User;
 use crate::common::parallel::side_by_side;
 
@@ -18,6 +20,7 @@ fn only_a_write_that_took_effect_too_often_is_a_duplicate_and_a_skip_is_no_pass(
     let cases = [
         ("OwnError", 1, "the server ran it twice"),
         ("TwiceOnPurpose", 2, "if that is allowed"),
+        ("SameInNextTest", 0, "passed"),
         ("Skips", 2, "ran only 1 of its 2 tests"),
         ("KnownToFail", 2, "skipped its only test"),
     ];
@@ -37,6 +40,22 @@ fn a_refused_retry_is_a_false_error_only_if_the_caller_gets_it() {
             project.with_call_faults(lost, &format!("{TESTS}.{class}")).expect(code, &[said]);
         },
     );
+}
+
+#[test]
+fn a_job_that_a_thread_of_the_test_has_put_off_is_not_lost_but_an_error_that_one_hides_is_found() {
+    let fault = r#"--set 'application.call-faults=[{ action = "lose-request", call = "SADD sent" }]'"#;
+    side_by_side([("queue", 2, "late rather than lost"), ("direct", 1, "0 != 1")], |(mode, code, said)| {
+        if !is_here("redis-server") || !has_modules("redis") {
+            return;
+        }
+        let Some(project) = Project::new(User::Myself) else { return };
+        project.write("mailer.py", include_str!("mailer.py"));
+        project.write("test_mailer.py", include_str!("test_mailer.py"));
+        project
+            .run(&format!("test --system redis {fault} -- env MODE={mode} python3 -m unittest test_mailer"))
+            .expect(code, &[said]);
+    });
 }
 
 #[test]

@@ -53,7 +53,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 def call(path):
     connection = http.client.HTTPConnection(os.environ["JOBS_URL"], timeout=1)
     connection.request("POST", path)
-    return connection.getresponse().read().decode()
+    response = connection.getresponse()
+    if response.status in (429, 503):
+        raise ConnectionRefusedError(response.reason)
+    return response.read().decode()
 
 
 def work():

@@ -2,15 +2,21 @@
 
 mod calls;
 mod connections;
+mod django;
 mod evidence;
 mod faults;
 mod files;
+mod findings;
 mod fixtures;
 mod lifetime;
 mod output;
+mod refusals;
 mod runners;
 mod runs;
 mod secrets;
+mod servers;
+mod setup;
+mod suites;
 mod sweeps;
 
 use crate::common::live::{User, command, turn};

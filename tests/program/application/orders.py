@@ -23,6 +23,8 @@ def call(method: str, path: str) -> bytes:
     connection = http.client.HTTPConnection(os.environ["JOBS_URL"], timeout=30)
     connection.request(method, path)
     response = connection.getresponse()
+    if response.status in (429, 503):
+        raise ConnectionRefusedError(response.reason)
     if response.status == http.client.CONFLICT:
         raise OrderTakenError
     return response.read()
@@ -57,6 +59,16 @@ class OwnError(unittest.TestCase):
         retried("POST", path)
         if call("GET", path) != b"1":
             raise OrderUnavailableError("connection refused")
+
+
+class SameInNextTest(unittest.TestCase):
+    path = new_order()
+
+    def test_first(self) -> None:
+        call("POST", self.path)
+
+    def test_next(self) -> None:
+        call("POST", self.path)
 
 
 class TwiceOnPurpose(unittest.TestCase):

@@ -152,9 +152,12 @@ fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
 fn full_only_a_hunt_tells_a_late_job_from_a_lost_one() {
     side_by_side([("8", "findings: 0;"), ("inf", "the job was not done")], |(lease, said)| {
         let Some(project) = leases(lease) else { return };
-        let hunt = project.run(&format!(
-            "hunt campaign.toml --budget 30s --jobs 8 {WORKER} -- python3 leases.py hasty-test"
-        ));
+        let hunt = |budget| {
+            let flags = format!("--budget {budget} --seed 1 --jobs 8 --resume {WORKER}");
+            project.run(&format!("hunt campaign.toml {flags} -- python3 leases.py hasty-test"))
+        };
+        hunt("30s").expect(2, &["findings: 0;", "unconfirmed: "]);
+        let hunt = hunt("5m");
         hunt.expect(if lease == "inf" { 1 } else { 2 }, &[said]);
     });
 }

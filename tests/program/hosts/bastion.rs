@@ -121,7 +121,7 @@ fn lost_bastion(testbed: &Testbed) {
     testbed.set_link(BASTION, false);
     expect_nothing_after_the_lease(&lab);
     let output = trial.wait_with_output().unwrap();
-    assert!(matches!(output.status.code(), Some(2 | 255)), "{}", text(&output.stdout));
+    assert_eq!(output.status.code(), Some(2), "{}", text(&output.stdout));
 }
 
 fn broken_relay(testbed: &Testbed) {

@@ -424,16 +424,19 @@ fn etcd_with(testbed: &Testbed, workload: &str, time_limit: &str, seed: u64) {
     assert!(secrets.stdout.is_empty(), "no key is in the store");
 }
 
+/// A time limit that leaves it to the loss of a host to end the trial.
+const UNTIL_LOST: &str = "3m";
+
 fn link_down(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
-    let mut trial = begin(testbed, "cable", &["--time-limit", "12s", "--nemesis", "kill"]);
+    let mut trial = begin(testbed, "cable", &["--time-limit", UNTIL_LOST, "--nemesis", "kill"]);
     trial.wait_for_operations();
     testbed.set_link(3, false);
     let (code, output, folder) = trial.end();
     // n3 never answers again, so the trial cannot be valid, but it is not invalid either.
-    assert!(matches!(code, Some(2 | 255)), "{output}");
+    assert_eq!(code, Some(2), "{output}");
     assert!(output.contains("n3") && output.contains("10.77.0.3"), "{output}");
     assert!(folder.join("verdicts.json").exists(), "what was recorded is judged");
     for i in [1, 2, 4, 5] {
@@ -450,12 +453,12 @@ fn sshd_killed_and_disk_filled(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
-    let mut trial = begin(testbed, "sshd", &["--time-limit", "12s", "--nemesis", "none"]);
+    let mut trial = begin(testbed, "sshd", &["--time-limit", UNTIL_LOST, "--nemesis", "none"]);
     trial.wait_for_operations();
     testbed.kill_sshd(2);
     testbed.fill_disk(4);
     let (code, output, folder) = trial.end();
-    assert!(matches!(code, Some(0 | 2 | 255)), "{output}");
+    assert_eq!(code, Some(2), "{output}");
     assert!(output.contains("n2") && output.contains("10.77.0.2"), "{output}");
     assert!(folder.join("verdicts.json").exists(), "what was recorded is judged");
     testbed.start_sshd(2);

@@ -63,17 +63,19 @@ fn a_script_repeats_its_trial() {
     let folder = Folder::new("script");
     // In the third trial operators wait for answers, and some faults are not injected in time.
     let trials = [
-        "--workload register --rate 50 --time-limit 20s --seed 4",
-        "--workload bank --rate 50 --time-limit 20s --seed 4",
-        "--bug vote-twice --priorities 3 --time-limit 20s --seed 3",
-        "--bug forget-term --vary --time-limit 20s --seed 5",
+        ("--workload register --rate 50 --time-limit 20s --seed 4", 0),
+        ("--workload bank --rate 50 --time-limit 20s --seed 4", 0),
+        ("--bug vote-twice --priorities 3 --time-limit 20s --seed 3", 0),
+        ("--bug forget-term --vary --time-limit 20s --seed 5", 1),
         // A node is killed in the middle of a step, which has more trace lines in a script.
-        "--bug membership-before-commit --vary --workload set --nodes 4 --rate 150 --time-limit 60s --seed 67",
+        (
+            "--bug membership-before-commit --vary --workload set --nodes 4 --rate 150 --time-limit 60s --seed 67",
+            0,
+        ),
     ];
-    for flags in trials.iter().take(size(3, trials.len())).step_by(size(2, 1)) {
+    for (flags, expected) in trials.iter().take(size(3, trials.len())).step_by(size(2, 1)) {
         let (code, said) = folder.run(&format!("test --sim --nemesis all {flags}"));
-        let is_known = code == Some(0) || (flags.contains("--bug") && code == Some(1));
-        assert!(is_known, "{said}");
+        assert_eq!(code, Some(*expected), "{said}");
         let trial = folder.0.join("store/latest").canonicalize().unwrap();
         let mut plan = verdicts::plan(&trial).unwrap();
         let history = std::fs::read(trial.join("history.jsonl")).unwrap();

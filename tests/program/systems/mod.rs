@@ -24,7 +24,7 @@ mod seaweedfs;
 mod zookeeper;
 
 use crate::common::live::{User, alone, command, nothing_left, turn};
-use crate::common::{Store, elenchus, skip, text};
+use crate::common::{Store, elenchus, in_path, skip, text};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -43,7 +43,13 @@ pub fn binary(system: &str) -> Option<PathBuf> {
         skip(system, why);
         return None;
     }
-    status["binary"].as_str().map(PathBuf::from)
+    let binary = PathBuf::from(status["binary"].as_str()?);
+    // Debian's `mariadb-server-core` has the server, but cannot create its data without a tool of the client.
+    if binary.ends_with("sbin/mariadbd") && in_path("my_print_defaults").is_none() {
+        skip(system, "my_print_defaults is not in PATH");
+        return None;
+    }
+    Some(binary)
 }
 
 /// Runs `test --system SYSTEM` with these flags, and checks its exit code. Returns its output, or

@@ -3,12 +3,16 @@
 use super::{expect, write};
 use crate::common::live::turn;
 use crate::common::parallel::all_at_once;
+use crate::common::steps::{self, WRITES};
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 const SHORT: &str = "test campaign.toml --store . --time-limit 2s --timeout 30s --ok-min 0% --nemesis none";
+
+/// A JVM that first compiles its program can take longer than the default on a busy machine.
+const SLOW_START: &str = "--set cluster.start-timeout=3m";
 
 /// A new starter project, unless this machine cannot run it.
 fn starter(language: &str, tool: &str) -> Option<Store> {
@@ -44,14 +48,16 @@ fn uses_of_real_ids(store: &Store) -> usize {
     uses
 }
 
-/// Runs valid trials until one has used an id. On a busy machine, a cold JVM can spend two seconds on its first request,
-/// and a trial of that length then ends before any id is known.
+/// Runs a valid trial that uses ids. It is not timed, since a cold JVM can spend seconds on its first request.
 fn expect_real_ids(store: &Store) {
-    let uses_ids = |limit: &str| {
-        expect(store, &SHORT.replace("2s", limit), 0, &[]);
-        uses_of_real_ids(store) > 0
-    };
-    assert!(["2s", "10s", "60s"].into_iter().any(uses_ids));
+    let flags = steps::flags_without_faults(&[WRITES; 3]);
+    expect(
+        store,
+        &format!("test campaign.toml --store . --timeout 30s --ok-min 0% {SLOW_START} {flags}"),
+        0,
+        &[],
+    );
+    assert!(uses_of_real_ids(store) > 0);
 }
 
 fn starter_works(language: &str, tool: &str) {
@@ -59,7 +65,7 @@ fn starter_works(language: &str, tool: &str) {
     let _turn = turn();
     expect_real_ids(&store);
     for defect in ["stale-list", "double-reserve"] {
-        let until_found = SHORT.replace("2s", "2m");
+        let until_found = format!("{} {SLOW_START}", SHORT.replace("2s", "2m"));
         expect(&store, &format!("{until_found} --variant {defect} --fail-fast"), 1, &["--fail-fast ended"]);
         let verdicts = Verdicts::of(&store.latest());
         let anomaly = &verdicts.expect("linearizability", "invalid")["anomalies"][0];

@@ -16,7 +16,7 @@ use elenchus_checkers::revisions::Revisions;
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client};
-use elenchus_core::coordination::{Coordination, Extension, Op, Reply, send};
+use elenchus_core::coordination::{Coordination, Op, Reply, send};
 use elenchus_core::generator::{Context, Generator};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{NodeId, Slot};
@@ -32,7 +32,7 @@ pub(crate) static REVISIONS: WorkloadKind<Coordinated> = WorkloadKind::new(
     |setup| Coordinated::new(setup, Mode::Revisions(Patterns::of(setup))),
 )
 .options(&[&KEY_COUNT, &WITHOUT, &ALLOW_COMPACTION])
-.needing(Extension::Revisions)
+.needing(Capability::Revisions)
 .properties(Properties { has_many_anomalies: true, event_bytes: 1_000, ..Properties::DEFAULT });
 
 pub(crate) static LEASE: WorkloadKind<Coordinated> = WorkloadKind::new(
@@ -41,7 +41,7 @@ pub(crate) static LEASE: WorkloadKind<Coordinated> = WorkloadKind::new(
     |setup| Coordinated::new(setup, Mode::Lease(setup.get(&LEASE_TTL).0)),
 )
 .options(&[&LEASE_TTL])
-.needing(Extension::Lease);
+.needing(Capability::Lease);
 
 /// The pause of the final phase after a request that brought it no further.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

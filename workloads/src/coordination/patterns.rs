@@ -2,7 +2,8 @@
 
 use crate::transactions::KEY_COUNT;
 use crate::{WorkloadOption, WorkloadSetup};
-use elenchus_core::coordination::{Extension, Range};
+use elenchus_core::client::Capability;
+use elenchus_core::coordination::Range;
 use std::time::Duration;
 
 const OPTIONAL: [&str; 4] = ["compaction", "txn-reads", "progress", "watches"];
@@ -44,16 +45,16 @@ impl Patterns {
         let without = setup.get(&WITHOUT);
         let [compaction, txn_reads, progress, watches] =
             OPTIONAL.map(|name| names(&without).all(|it| it != name));
-        let offers = |extension| setup.extensions.contains(&extension);
+        let offers = |capability| setup.offered.contains(&capability);
         let is_disposable = !setup.is_shared || setup.get(&ALLOW_COMPACTION);
         Patterns {
             all_keys: Range { end: setup.get(&KEY_COUNT), ..Range::default() },
             timeout: setup.timeout,
-            old_reads: offers(Extension::OldRevisions),
+            old_reads: offers(Capability::OldRevisions),
             // They split the replicas of many etcd versions.
-            txn_reads: txn_reads && offers(Extension::OldRevisions) && is_disposable,
-            compaction: compaction && offers(Extension::Compaction) && is_disposable,
-            watches: watches && offers(Extension::Streams),
+            txn_reads: txn_reads && offers(Capability::OldRevisions) && is_disposable,
+            compaction: compaction && offers(Capability::Compaction) && is_disposable,
+            watches: watches && offers(Capability::Streams),
             progress,
         }
     }

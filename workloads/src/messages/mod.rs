@@ -24,7 +24,6 @@ use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::LocalFuture;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Client};
 use elenchus_core::generator::Boxed;
 use elenchus_core::history::{History, Malformed};
@@ -42,7 +41,7 @@ pub(crate) static QUEUE: WorkloadKind<Messages> = WorkloadKind::new(
     |setup| Messages::new(setup, Mode::Queue(queue::Guarantee::of(setup))),
 )
 .options(&[&queue::DELIVERY, &queue::ORDERED, &queue::BACKLOG, &LOSS_TIMEOUT])
-.needing(Extension::Queue)
+.needing(Capability::Queue)
 .draining(drain_time)
 .properties(Properties { reads_all_it_wrote: true, event_bytes: 1_000, ..Properties::DEFAULT });
 
@@ -52,7 +51,7 @@ pub(crate) static LOG: WorkloadKind<Messages> = WorkloadKind::new(
     |setup| Messages::new(setup, Mode::Log(log::Settings::of(setup))),
 )
 .options(&[&LOSS_TIMEOUT])
-.needing(Extension::Log)
+.needing(Capability::Log)
 .draining(drain_time)
 .properties(Properties {
     data: Data::Log,

@@ -284,7 +284,7 @@ fn each_anomaly_of_reads_and_offsets_is_found() {
     let with_offsets = |rest| {
         result(verdict(
             &LOG,
-            |it| it.extensions = vec![Extension::Offsets],
+            |it| it.offered = &[Capability::Offsets],
             &format!("{APPENDS}; {commits}; {rest}; {whole}"),
         ))
     };

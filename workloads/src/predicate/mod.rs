@@ -12,7 +12,6 @@ use elenchus_checkers::durability::{Durability, WriteLog, as_registers};
 use elenchus_checkers::transactions::{Isolation, Level, Objects, named};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Client};
 use elenchus_core::generator::{Event, Generator, What};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
@@ -29,7 +28,7 @@ pub(crate) static KIND: WorkloadKind<Predicates> = WorkloadKind::new(
 .options(&[&MAX_TXN_LENGTH, &KEY_COUNT])
 .keys(3)
 .checks(ANY_LEVEL)
-.needing(Extension::Predicates)
+.needing(Capability::Predicates)
 .properties(Properties { data: Data::Rows, ..Properties::DEFAULT });
 
 pub(crate) struct Predicates {

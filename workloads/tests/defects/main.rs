@@ -13,7 +13,6 @@ mod topics;
 mod trial;
 
 use elenchus_core::client::Capability;
-use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -128,9 +127,16 @@ impl KindList for Job<'_> {
         }
         let nodes: Vec<NodeId> = (1..=self.shape.nodes).map(|n| format!("n{n}").into()).collect();
         let mut setup = WorkloadSetup::default();
-        setup.offered = &[Capability::Kv, Capability::Append, Capability::Txn];
+        let lacking = [
+            Capability::Peek,
+            Capability::Lock,
+            Capability::Fencing,
+            Capability::Watch,
+            Capability::ReadWrite,
+        ];
+        let offered = Vec::from_iter(Capability::LISTABLE.into_iter().filter(|it| !lacking.contains(it)));
+        setup.offered = &offered;
         (setup.prefix, setup.nodes, setup.concurrency) = ("p", &nodes, self.shape.concurrency);
-        setup.extensions = Extension::ALL.to_vec();
         (setup.timeout, setup.durability) = (Duration::from_secs(3), true);
         setup.options =
             info.options.iter().map(|option| (option.spec().name.into(), info.default_of(*option))).collect();

@@ -90,7 +90,7 @@ fn missed_failover(history: &History) -> Option<String> {
     let deposes = |span: &&fault_log::Span| {
         Trait::Abrupt.is_of(&span.fault)
             && span.hit()
-            && span.spec(history).is_some_and(|fault| fault.is_at_leaders())
+            && span.target.as_ref().is_some_and(|fault| fault.is_at_leaders())
     };
     let faults = fault_log::spans(history).iter().filter(deposes).count();
     let advice = "so no failover was tested; raise --nemesis-interval or --failover-time";

@@ -1,6 +1,6 @@
 use super::*;
 use elenchus_core::event::{Event, Kind};
-use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+use elenchus_core::fault::{FaultAction, FaultId, Proof, Target};
 use elenchus_core::plain::parse_json;
 use elenchus_core::process::Process;
 use elenchus_core::time::Time;
@@ -11,7 +11,7 @@ use serde_json::json;
 /// Checks lines such as `0 ok write 7 1` (process, kind, f, key, value), `kill`, `restart` and `leader n1`.
 fn check(lines: &str) -> Verdict {
     let proof = Ok(Proof { nodes: Vec::new(), links: Vec::new(), hit: true, text: String::new() });
-    let (id, kill) = (FaultId(0), Fault::Kill { nodes: Target::Primaries });
+    let (id, kill) = (FaultId(0), FaultAction::Kill { nodes: Target::Primaries }.into());
     let events = lines.split(';').flat_map(|line| {
         let entries = match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["kill"] => {

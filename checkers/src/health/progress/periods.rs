@@ -66,7 +66,7 @@ pub(super) fn of(history: &History, rules: &Progress) -> Vec<Period> {
         if message_faults.iter().any(|(began, ended)| (*began..ended.0).contains(&from.0)) {
             continue;
         }
-        let Some(outage) = Outage::after(history, from.0, &spans, &notes, rules) else { continue };
+        let Some(outage) = Outage::after(from.0, &spans, &notes, rules) else { continue };
         for quorum in outage.sides(&rules.nodes) {
             let is_tolerated = quorum.len() + rules.tolerates >= rules.nodes.len();
             let (clients, faults) = (quorum.clone(), outage.descriptions.clone());
@@ -99,13 +99,7 @@ fn message_fault(history: &History, note: &Noted) -> Option<(Index, Mark)> {
 
 impl Outage {
     /// The outage just after the event `at`; `None` if a fault excuses any silence.
-    fn after(
-        history: &History,
-        at: Index,
-        spans: &[Span],
-        notes: &[Noted],
-        rules: &Progress,
-    ) -> Option<Outage> {
+    fn after(at: Index, spans: &[Span], notes: &[Noted], rules: &Progress) -> Option<Outage> {
         let is_past = |mark: Option<Mark>| mark.is_some_and(|(index, _)| index <= at);
         let notes = &notes[..notes.partition_point(|note| note.index <= at)];
         let mut outage = Outage::default();
@@ -133,7 +127,7 @@ impl Outage {
                     && note.field("error").is_none()
             };
             let heals = |span: &Span| {
-                span.has_trait(Trait::Restarts, history)
+                span.has_trait(Trait::Restarts)
                     && span.healed.is_some_and(|(index, _)| is_since(index))
                     && span.proof_healed.as_ref().is_some_and(|proof| proof.nodes.contains(&node))
             };

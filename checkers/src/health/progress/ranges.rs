@@ -15,10 +15,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// The note that a node has started a replica or changed its configuration. It has the fields `node` and `range`,
-/// `boot` for a start, and `voters` and `outgoing` unless the replica is empty.
-pub const REPLICA_NOTE: &str = NoteKind::Replica.name();
-
 type RangeOfKey = dyn Fn(&Value) -> u32 + Send + Sync + std::panic::RefUnwindSafe;
 
 /// How keys are divided into ranges, which are numbered from 1.

@@ -2,9 +2,10 @@ use super::*;
 use crate::trial::testing::{call, event, history};
 use elenchus_core::event::Event;
 use elenchus_core::fault::{
-    Cut, CutMode, Fault, FaultId, FileDamage, Lie, Link, PacketFault, Proof, Shape, Target,
+    Cut, CutMode, Fault, FaultAction, FaultId, FileDamage, Lie, Link, PacketFault, Proof, Shape, Target,
 };
 use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_injected, encode_note};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::world::Note;
@@ -16,11 +17,11 @@ fn nodes(names: &str) -> Vec<NodeId> {
 }
 
 fn kill(names: &str) -> Fault {
-    Fault::Kill { nodes: Target::Nodes(nodes(names)) }
+    FaultAction::Kill { nodes: Target::Nodes(nodes(names)) }.into()
 }
 
 fn pause(names: &str) -> Fault {
-    Fault::Pause { nodes: Target::Nodes(nodes(names)) }
+    FaultAction::Pause { nodes: Target::Nodes(nodes(names)) }.into()
 }
 
 fn links(from: &str, to: &str) -> Vec<Link> {
@@ -29,7 +30,7 @@ fn links(from: &str, to: &str) -> Vec<Link> {
 }
 
 fn cut(links: Vec<Link>) -> Fault {
-    Fault::Partition { shape: Shape::Halves, cut: Cut::Links(links), manner: CutMode::Drop }
+    FaultAction::Partition { shape: Shape::Halves, cut: Cut::Links(links), manner: CutMode::Drop }.into()
 }
 
 fn split(one: &str, other: &str) -> Fault {
@@ -38,8 +39,8 @@ fn split(one: &str, other: &str) -> Fault {
 
 /// The four events of a fault that is active between two seconds.
 fn during(id: u32, fault: &Fault, from: u64, until: u64) -> Vec<Event> {
-    let (nodes, links) = match (fault, fault.nodes()) {
-        (Fault::Partition { cut: Cut::Links(links), .. }, _) => (Vec::new(), links.clone()),
+    let (nodes, links) = match (&fault.action, fault.nodes()) {
+        (FaultAction::Partition { cut: Cut::Links(links), .. }, _) => (Vec::new(), links.clone()),
         (_, Some(Target::Nodes(nodes))) => (nodes.clone(), Vec::new()),
         _ => unreachable!("the tests name their targets"),
     };
@@ -136,8 +137,8 @@ fn a_lost_quorum_an_unclean_partition_or_any_other_fault_excuses_it() {
         vec![cut(links("n1 n2 n3 n4", "n5"))],
         vec![split("n1 n2", "n4 n5")],
         vec![split("n4", "n5")],
-        vec![Fault::Packets { nodes: n5(), trouble: PacketFault::Loss { percent: 1 } }],
-        vec![kill("n4"), Fault::Membership { nodes: n5() }],
+        vec![FaultAction::Packets { nodes: n5(), trouble: PacketFault::Loss { percent: 1 } }.into()],
+        vec![kill("n4"), FaultAction::Membership { nodes: n5(), mode: None }.into()],
     ] {
         assert_eq!(validity(&[silent(), throughout(&faults)]), Validity::Valid, "{faults:?}");
     }
@@ -226,11 +227,11 @@ fn every_change_of_the_faults_restarts_the_bound() {
 #[test]
 fn a_healed_fault_excuses_nothing_unless_its_effects_last() {
     let n5 = || Target::Nodes(nodes("n5"));
-    let damage = during(0, &Fault::Damage { nodes: n5(), harm: FileDamage::Truncate }, 1, 3);
+    let damage = during(0, &FaultAction::Damage { nodes: n5(), harm: FileDamage::Truncate }.into(), 1, 3);
     assert_eq!(validity(&[silent(), damage.clone()]), Validity::Invalid);
     let verdict = check(&tolerating(2).with_lasting_fault("damage"), &[silent(), damage]);
     assert_eq!(verdict.validity, Validity::Valid);
-    let lies = during(1, &Fault::Byzantine { nodes: n5(), lie: Lie::Equivocate }, 1, 3);
+    let lies = during(1, &FaultAction::Byzantine { nodes: n5(), lie: Lie::Equivocate }.into(), 1, 3);
     assert_eq!(validity(&[silent(), lies.clone(), throughout(&[kill("n4")])]), Validity::Invalid);
     assert_eq!(validity(&[silent(), lies, throughout(&[kill("n3 n4")])]), Validity::Valid);
 }
@@ -334,7 +335,7 @@ fn a_long_period_without_writes_is_not_reported_as_checked() {
 fn replica(second: u64, node: &str, range: &str, voters: &str, outgoing: &str) -> Vec<Event> {
     let fields =
         [("node", node), ("range", range), ("boot", "1"), ("voters", voters), ("outgoing", outgoing)];
-    note(second, REPLICA_NOTE, &fields)
+    note(second, NoteKind::Replica.name(), &fields)
 }
 
 /// Ranges 1 and 2 on these voters from the start.
@@ -404,9 +405,16 @@ fn a_range_has_a_quorum_only_among_replicas_that_agree_on_its_voters() {
     assert_eq!(with(&both(3, "n1, n2, n4", "n1, n2, n5")), Validity::Invalid);
     assert_eq!(with(&both(30, "n1, n4, n5", "n1, n2, n5")), Validity::Invalid, "it stalled before the move");
     assert_eq!(with(&[replica(3, "n2", "2", "n2, n4, n5", "")]), Validity::Valid, "n1's view is stale");
-    assert_eq!(with(&[note(3, REPLICA_NOTE, &[("node", "n2"), ("range", "2")])]), Validity::Valid);
+    assert_eq!(
+        with(&[note(3, NoteKind::Replica.name(), &[("node", "n2"), ("range", "2")])]),
+        Validity::Valid
+    );
     let rebooted = [("node", "n2"), ("range", "1"), ("boot", "2"), ("voters", "n1, n2, n3")];
-    assert_eq!(with(&[note(3, REPLICA_NOTE, &rebooted)]), Validity::Valid, "n2 has lost its replica");
+    assert_eq!(
+        with(&[note(3, NoteKind::Replica.name(), &rebooted)]),
+        Validity::Valid,
+        "n2 has lost its replica"
+    );
 }
 
 #[test]
@@ -418,7 +426,7 @@ fn a_range_behind_one_without_a_quorum_must_only_answer_nodes_that_have_a_route(
     assert_eq!(with(&[writes(1, 2, [0], Kind::Ok)]), Validity::Invalid);
     assert_eq!(with(&[]), Validity::Valid);
     assert_eq!(with(&[writes(1, 1, [0], Kind::Ok), writes(3, 2, [0], Kind::Ok)]), Validity::Valid);
-    let rebooted = note(1, REPLICA_NOTE, &[("node", "n1"), ("range", "1"), ("boot", "2")]);
+    let rebooted = note(1, NoteKind::Replica.name(), &[("node", "n1"), ("range", "1"), ("boot", "2")]);
     assert_eq!(with(&[writes(1, 2, [0], Kind::Ok), rebooted]), Validity::Valid);
 }
 

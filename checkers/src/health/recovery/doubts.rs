@@ -25,7 +25,7 @@ impl Outage<'_> {
         let spans = fault_log::spans(self.history);
         let mut exits = fault_log::notes(self.history);
         exits.retain(|note| note.is(NoteKind::Exit));
-        if self.silent_nodes().any(|node| is_down(self.history, node, &spans, &exits)) {
+        if self.silent_nodes().any(|node| is_down(node, &spans, &exits)) {
             return None;
         }
         self.rejected_writes(writes)
@@ -82,7 +82,7 @@ impl Outage<'_> {
 }
 
 fn is_disk_error(span: &Span) -> bool {
-    matches!(span.target, Some(Fault::Disk { ailment: DiskFault::Full | DiskFault::Failing, .. }))
+    matches!(span.target.as_ref().and_then(Fault::mode), Some(DiskFault::Full | DiskFault::Failing))
 }
 
 fn targets(span: &Span) -> &[NodeId] {
@@ -90,12 +90,12 @@ fn targets(span: &Span) -> &[NodeId] {
 }
 
 /// Whether a process of the node has exited since healing last started it.
-fn is_down(history: &History, node: &NodeId, spans: &[Span], exits: &[Noted]) -> bool {
+fn is_down(node: &NodeId, spans: &[Span], exits: &[Noted]) -> bool {
     exits.iter().any(|exit| {
         let Some(instance) = exit.field("node").map(NodeId::new).filter(|it| it.node() == *node) else {
             return false;
         };
-        let mut starts = spans.iter().filter(|span| span.has_trait(Trait::Restarts, history));
+        let mut starts = spans.iter().filter(|span| span.has_trait(Trait::Restarts));
         !starts.any(|span| targets(span).contains(&instance) && span.heal > Some((exit.index, exit.time)))
     })
 }

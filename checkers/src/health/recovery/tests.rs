@@ -2,13 +2,12 @@ use super::*;
 use crate::trial::testing::{call, history};
 use Validity::{Invalid, Unknown, Valid};
 use elenchus_core::event::{Event, Kind};
-use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+use elenchus_core::fault::{Fault, FaultAction, FaultId, Proof, Target};
 use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_note};
 use elenchus_core::note::NoteKind;
 use elenchus_core::unsent::Unsent;
 use elenchus_core::value::Value;
-use elenchus_core::world::NOT_READY_FIELD;
-use elenchus_core::world::Note;
+use elenchus_core::world::{NOT_READY_FIELD, Note};
 
 const MS: u64 = 1_000_000;
 
@@ -26,7 +25,8 @@ fn kill(is_healed: bool) -> Vec<Event> {
     let proof = Proof { nodes: vec![], links: vec![], hit: true, text: "started again".into() };
     let healed = if is_healed { Ok(proof) } else { Err("it does not start".into()) };
     vec![
-        encode_inject(FaultId(1), &Fault::Kill { nodes: Target::Primaries }).into_event(Time(500 * MS)),
+        encode_inject(FaultId(1), &FaultAction::Kill { nodes: Target::Primaries }.into())
+            .into_event(Time(500 * MS)),
         encode_heal(FaultId(1), "kill").into_event(Time(1_000 * MS)),
         encode_healed(FaultId(1), "kill", &healed).into_event(Time(1_300 * MS)),
     ]
@@ -221,8 +221,10 @@ fn writes_that_never_succeeded_need_not_recover() {
 #[test]
 fn a_node_may_stop_after_a_disk_error_until_it_is_restarted() {
     let disk_error = |node: &str| {
-        let fault =
-            Fault::Disk { nodes: Target::Primaries, ailment: elenchus_core::fault::DiskFault::Failing };
+        let fault = Fault::from(FaultAction::Disk {
+            nodes: Target::Primaries,
+            ailment: elenchus_core::fault::DiskFault::Failing,
+        });
         let proof =
             Ok(Proof { nodes: vec![NodeId::new(node)], links: vec![], hit: true, text: "EIO".into() });
         let injected = elenchus_core::fault_log::encode_injected(FaultId(1), "disk", &proof);

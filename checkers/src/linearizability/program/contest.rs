@@ -89,6 +89,11 @@ impl Contest {
         self.searches[self.last].linearization()
     }
 
+    /// See [`Search::ending`].
+    pub fn ending(&self) -> (Vec<u32>, u32) {
+        self.searches[self.last].ending()
+    }
+
     /// The first return that the sparing search has not passed. Everything before it is linearizable.
     pub fn reached(&self) -> usize {
         self.searches[0].farthest_return()

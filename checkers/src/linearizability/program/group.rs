@@ -6,7 +6,7 @@ use super::counterexample::{self, Counterexample};
 use super::search::Progress;
 use super::session::{Session, Stop, Variant};
 use super::timeline::{Slots, Task, Timeline, TooConcurrent};
-use super::{blame, partial_results, scrutiny};
+use super::{blame, late_returns, partial_results, scrutiny};
 use crate::linearizability::verdict::ANOMALIES_MAX;
 use crate::linearizability::{Answer, Spent};
 use elenchus_core::budget::Budget;
@@ -188,9 +188,9 @@ fn search(
                 }
                 Progress::Unfinished => place += 1,
                 Progress::Linearizable => {
-                    match &partial_results::unexplained(contest, session)?[..] {
-                        [] => key.finish(Answer::Linearizable),
-                        unexplained => next.push((*at, contest.timeline.observing(unexplained))),
+                    match stricter_search(contest, session)? {
+                        None => key.finish(Answer::Linearizable),
+                        Some(timeline) => next.push((*at, timeline)),
                     }
                     open.swap_remove(place);
                 }
@@ -203,6 +203,16 @@ fn search(
         session.ask_wanted()?;
     }
     Ok(refuted)
+}
+
+/// `None` if the linearization also explains what its search did not demand.
+fn stricter_search(contest: &Contest, session: &mut Session<'_>) -> Result<Option<NextSearch>, Stop> {
+    let late = late_returns::unexplained(contest, session)?;
+    if !late.is_empty() {
+        return Ok(Some(contest.timeline.with_returns(&late)));
+    }
+    let partial = partial_results::unexplained(contest, session)?;
+    Ok((!partial.is_empty()).then(|| contest.timeline.observing(&partial)))
 }
 
 fn give_up(key: &mut Key<'_>, contest: &Contest, spent: Spent) {

@@ -7,6 +7,7 @@
 //! | `keys` | splits the history into objects |
 //! | `timeline`, `search` | the operations of one key, and an exact search that can wait for answers |
 //! | `contest` | several such searches for one key |
+//! | `late_returns` | checks the operations that return only at the end of the history |
 //! | `partial_results` | checks what indeterminate operations have recorded |
 //! | `group` | many keys in one session |
 //! | `scrutiny` | finds the mistakes of a model that would make its verdict wrong |
@@ -22,6 +23,7 @@ mod contest;
 mod counterexample;
 mod group;
 mod keys;
+mod late_returns;
 mod made_up;
 mod partial_results;
 mod results;
@@ -69,12 +71,12 @@ pub struct ProgramModel {
 }
 
 impl ProgramModel {
+    /// A checker whose model is this program.
     pub fn new(program: Arc<dyn TestProgram>, subject: Subject, declared_reads: Vec<(String, bool)>) -> Self {
         ProgramModel { program, subject, declared_reads, ignored_results: Vec::new(), idle: Mutex::default() }
     }
 
     /// The same checker, which lets the model ignore the results that a rule such as `put:result=ignore` names.
-    #[doc(hidden)]
     pub fn with_mapping(self, mapping: &Mapping) -> Self {
         let ignored = mapping.results().into_iter().filter(|(_, meaning)| *meaning == ResultMeaning::Ignored);
         ProgramModel { ignored_results: ignored.map(|(f, _)| f).collect(), ..self }

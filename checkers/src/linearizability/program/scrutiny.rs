@@ -59,7 +59,8 @@ pub(super) fn refuse_neglected_timeouts(
     let search = contest.refutation();
     let called = &timeline.indeterminate[..timeline.returns[search.farthest_return()].indeterminate];
     let left_out = timeline.left_out.iter().filter(|task| !is_read(&session.operation(task.operation).0.f));
-    let indeterminate = Vec::from_iter(called.iter().map(|task| timeline.task(*task)).chain(left_out));
+    let called = called.iter().map(|task| timeline.task(*task)).filter(|task| task.late_return.is_none());
+    let indeterminate = Vec::from_iter(called.chain(left_out));
     let states = Vec::from_iter(search.states().into_iter().take(CHANGES_MAX));
     let mut functions = FxHashSet::default();
     for task in indeterminate {

@@ -184,6 +184,13 @@ impl Search {
         self.path_to(self.end.as_ref()).iter().map(|node| (node.next_return as usize, node.state)).collect()
     }
 
+    /// The tasks that change the state in that linearization, and its last state.
+    pub fn ending(&self) -> (Vec<u32>, u32) {
+        let path = self.path_to(self.end.as_ref());
+        let updates = path.iter().map(|node| node.task).filter(|task| *task != NONE).collect();
+        (updates, path.last().map_or(0, |node| node.state))
+    }
+
     fn path_to<'n>(&'n self, last: Option<&'n Node>) -> Vec<&'n Node> {
         let mut path = Vec::from_iter(std::iter::successors(last, |it| self.nodes.get(it.parent as usize)));
         path.reverse();

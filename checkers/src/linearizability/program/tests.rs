@@ -186,6 +186,60 @@ fn the_verdict_agrees_with_brute_force() {
 }
 
 #[test]
+fn operations_that_return_at_the_end_agree_with_brute_force_however_many_they_are() {
+    const END: u32 = 1_000;
+    let mut refuted = 0;
+    for seed in 2_000..2_300 {
+        let mut operations = small_history(seed);
+        let mut rng = Seed(seed).stream("late").rng();
+        for operation in operations.iter_mut().filter(|operation| !operation.outcome.is_info()) {
+            if rng.chance(1, 3) {
+                operation.done = END + operation.call;
+            }
+        }
+        let is_valid = is_linearizable(&Dial, &operations);
+        refuted += usize::from(!is_valid);
+        // They are possible in every state, and change none.
+        let harmless = |call: u32| Recorded {
+            process: Process(call),
+            op: Call { f: "swap".into(), key: Some(Value::Int(0)), value: Value::Int(9), partial: None },
+            outcome: Outcome::Fail(Failure::Refused(None)),
+            call,
+            done: END + call,
+            called: Time::ZERO,
+            ended: None,
+        };
+        operations.extend((100..240).map(harmless));
+        let verdict = verdict(&operations);
+        assert_eq!(verdict.validity == Validity::Invalid, !is_valid, "seed {seed}: {verdict}");
+        assert!(!verdict.why.contains("open at once"), "seed {seed}: {verdict}");
+    }
+    assert!((50..250).contains(&refuted), "{refuted} of the histories are invalid");
+}
+
+#[test]
+fn a_read_that_returns_among_the_timeouts_at_the_end_is_checked() {
+    let validity = |result: i64| {
+        let recorded = |call: u32| Recorded {
+            process: Process(call),
+            op: Call {
+                f: if call < 200 { "drift" } else { "read" }.into(),
+                key: None,
+                value: Value::Int(0),
+                partial: None,
+            },
+            outcome: Outcome::Ok(Value::Int(result)),
+            call,
+            done: 1_000 - call,
+            called: Time::ZERO,
+            ended: None,
+        };
+        verdict(&Vec::from_iter((0..=200).map(recorded))).validity
+    };
+    assert_eq!([0, 2, 7].map(validity), [Validity::Valid, Validity::Valid, Validity::Invalid]);
+}
+
+#[test]
 fn a_violation_is_found_among_many_keys_and_timeouts() {
     let mut operations = Vec::new();
     for key in 0..12 {

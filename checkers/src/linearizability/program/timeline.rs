@@ -10,6 +10,9 @@ use std::ops::Range;
 /// A bit for each slot. An operation with a result occupies a slot from its call to its return.
 pub(super) type Slots = u128;
 
+/// If fewer operations return after the last call, they are only those that the clients had open at the end.
+const LATE_RETURNS_MIN: usize = 32;
+
 /// An operation that the model gets.
 #[derive(Clone, Copy)]
 pub(super) struct Task {
@@ -25,6 +28,8 @@ pub(super) struct Task {
     pub twin: Option<u32>,
     /// Whether it only stands for a partial result, which must be possible at some time. Another task has its effect.
     pub only_observes: bool,
+    /// Its return, if it is only treated as indeterminate (`late_returns.rs`).
+    pub late_return: Option<Index>,
 }
 
 pub(super) struct Return {
@@ -70,11 +75,36 @@ impl Timeline {
             } else {
                 session.define(op, outcome)
             };
-            let task =
-                Task { at, operation, call: *call, done: *done, slot: 0, twin: None, only_observes: false };
+            let task = Task {
+                at,
+                operation,
+                call: *call,
+                done: *done,
+                slot: 0,
+                twin: None,
+                only_observes: false,
+                late_return: None,
+            };
             if outcome.is_info() && is_left_out(&op.f) { left_out.push(task) } else { tasks.push(task) }
         }
+        let last_call = operations.iter().map(|recorded| recorded.call).max().unwrap_or(0);
+        let is_late = |task: &&mut Task| task.done > last_call && task.done != Recorded::OPEN;
+        let late = Vec::from_iter(tasks.iter_mut().filter(is_late));
+        if late.len() >= LATE_RETURNS_MIN {
+            for task in late {
+                task.late_return = Some(std::mem::replace(&mut task.done, Recorded::OPEN));
+            }
+        }
         Timeline::of(tasks, left_out)
+    }
+
+    /// The same, but the operations at these positions have their late returns again.
+    pub fn with_returns(&self, positions: &FxHashSet<u32>) -> Result<Timeline, TooConcurrent> {
+        let restored = |task: &Task| match task.late_return {
+            Some(done) if positions.contains(&task.at) => Task { done, late_return: None, ..*task },
+            _ => *task,
+        };
+        Timeline::of(self.tasks.iter().map(restored).collect(), self.left_out.clone())
     }
 
     /// The same, but these operations are no longer left out.

@@ -50,17 +50,17 @@ const NEW_INTERVAL: Interval = Interval {
 
 impl Interval {
     /// The position from which on it was certainly inside, until it was removed.
-    pub fn inside_from(&self) -> Pos {
+    pub(crate) fn inside_from(&self) -> Pos {
         self.add_done.min(self.first)
     }
 
     /// The operation that proves it.
-    pub fn inside_by(&self) -> u32 {
+    pub(crate) fn inside_by(&self) -> u32 {
         if self.first < self.add_done { self.first_by } else { self.added_by }
     }
 
     /// Whether there is no certain removal.
-    pub fn is_unmatched(&self) -> bool {
+    pub(crate) fn is_unmatched(&self) -> bool {
         self.removed_by == NO_OPERATION
     }
 

@@ -76,7 +76,7 @@ impl Reason {
     }
 
     /// These values cover all gaps in which the operation `empty` can have happened.
-    pub fn never_empty<'l>(empty: u32, chain: impl Iterator<Item = &'l Interval>) -> Reason {
+    pub(crate) fn never_empty<'l>(empty: u32, chain: impl Iterator<Item = &'l Interval>) -> Reason {
         Reason::NeverEmpty {
             empty,
             inside: chain.map(|interval| [interval.inside_by(), interval.last_by]).collect(),

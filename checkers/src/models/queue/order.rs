@@ -65,12 +65,12 @@ impl Order {
 
     /// The position at which the first of the values that certainly came later was at the head: before it,
     /// this value was removed.
-    pub fn next_head(&self, number: usize) -> Pos {
+    pub(crate) fn next_head(&self, number: usize) -> Pos {
         self.earliest.get(self.later(number)).copied().unwrap_or(END)
     }
 
     /// The index of that later value, if there is one.
-    pub fn next_head_value(&self, number: usize) -> Option<usize> {
+    pub(crate) fn next_head_value(&self, number: usize) -> Option<usize> {
         let least = self.next_head(number);
         let later = self.later(number);
         self.spans[later..].iter().position(|span| span.first == least).map(|place| later + place)

@@ -6,7 +6,7 @@ use super::*;
 use crate::leases::Leases;
 use crate::synthetic;
 use elenchus_core::event::{Event, Kind};
-use elenchus_core::fault::{ClockFault, Fault, FaultId, Target};
+use elenchus_core::fault::{ClockFault, Fault, FaultAction, FaultId, Target};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::plain::parse_json;
 use elenchus_core::process::Process;
@@ -195,7 +195,8 @@ fn a_lease_that_outlasts_a_history_without_a_final_phase_is_mentioned() {
 
 #[test]
 fn a_clock_fault_excuses_only_an_early_expiry() {
-    let fault = Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: 1 } };
+    let fault =
+        Fault::from(FaultAction::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: 1 } });
     for (letters, expected) in [("gran", "Unknown"), ("grana", "keys-outlive-lease")] {
         let inject = elenchus_core::fault_log::encode_inject(FaultId(1), &fault).into_event(Time::ZERO);
         let history =

@@ -206,7 +206,6 @@ impl Transaction {
 
 impl Operation {
     /// `key :x`, or `where v = 1`.
-    #[doc(hidden)]
     pub fn subject(&self) -> String {
         format!("{} {}", if self.f == "select" { "where" } else { "key" }, self.key)
     }

@@ -12,7 +12,7 @@ mod stream;
 mod write;
 
 pub use history::{read, read_lines, split_keys, write_event, write_history};
-pub use write::write_value;
+pub(crate) use write::write_value;
 
 pub(crate) use history::{read_into, read_lines_into};
 pub(crate) use read::Reader;

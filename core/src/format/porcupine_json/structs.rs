@@ -40,7 +40,7 @@ impl End {
     pub const NEVER: i64 = i64::MAX;
 
     /// The end of an operation that never returned, if the user's model can get something from its output.
-    pub fn of_partial_result(output: Value) -> Option<End> {
+    pub(crate) fn of_partial_result(output: Value) -> Option<End> {
         (!output.is_nil()).then_some(End {
             at: End::NEVER,
             kind: Kind::Info,

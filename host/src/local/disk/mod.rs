@@ -35,7 +35,7 @@
 //! | `strictness` | how much a disk may lose |
 //! | `whole_syncs` | brings `sync` and `syncfs` to the disk |
 //! | `faults` | the disk fault in force |
-//! | [`points`] | learns the crash points, and holds the call at one |
+//! | `points` | learns the crash points, and holds the call at one |
 //! | `server` | answers the FUSE requests of the kernel |
 //! | `mount` | mounts, and tests whether the kernel permits it |
 //! | `mounted` | a mounted disk |
@@ -55,7 +55,7 @@ mod names;
 mod node;
 pub mod pattern;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-pub mod points;
+pub(crate) mod points;
 #[cfg(target_os = "linux")]
 mod server;
 mod strictness;
@@ -73,12 +73,16 @@ pub use elenchus_core::cluster::Lost;
 #[cfg(target_os = "linux")]
 pub(super) use mount::mount_points;
 #[cfg(target_os = "linux")]
-pub use mount::{ProbeError, probe, probe_current_process, unmount};
+pub use mount::{ProbeError, probe};
+#[cfg(target_os = "linux")]
+pub(crate) use mount::{probe_current_process, unmount};
 #[cfg(target_os = "linux")]
 pub use mounted::Disk;
 pub use strictness::Strictness;
 #[cfg(not(target_os = "linux"))]
-pub use unsupported::{Disk, probe, probe_current_process};
+pub(crate) use unsupported::probe_current_process;
+#[cfg(not(target_os = "linux"))]
+pub use unsupported::{Disk, probe};
 
 #[cfg(all(test, target_os = "linux"))]
 mod strict_tests;

@@ -54,22 +54,22 @@ impl Disk {
     }
 
     /// Applies these rules from now on.
-    pub fn set_strictness(&self, strictness: Strictness) {
+    pub(crate) fn set_strictness(&self, strictness: Strictness) {
         self.state.tree().set_strictness(strictness);
     }
 
     /// Notes that `sync` and `syncfs` do not reach it, so that it may lose what they made durable.
-    pub fn miss_whole_syncs(&self) {
+    pub(crate) fn miss_whole_syncs(&self) {
         self.state.tree().miss_whole_syncs();
     }
 
     /// Makes all changes to names durable.
-    pub fn sync_names(&self) {
+    pub(crate) fn sync_names(&self) {
         self.state.tree().sync_names();
     }
 
     /// What it has lost since the last call because it is strict.
-    pub fn take_undone(&self) -> Vec<Undone> {
+    pub(crate) fn take_undone(&self) -> Vec<Undone> {
         self.state.tree().take_undone()
     }
 
@@ -79,12 +79,12 @@ impl Disk {
     }
 
     /// Makes some unsynced pages durable, as a kernel may at any time.
-    pub fn write_back_some(&self, seed: Seed) -> io::Result<()> {
+    pub(crate) fn write_back_some(&self, seed: Seed) -> io::Result<()> {
         self.state.tree().write_back_some(&mut seed.rng())
     }
 
     /// Ends the calls that a killed node waits for. Without power, slow syncs fail and make nothing durable.
-    pub fn end_syncs(&self, has_power: bool) {
+    pub(crate) fn end_syncs(&self, has_power: bool) {
         self.state.points.release(true);
         match has_power {
             true => self.state.fault_state.complete_syncs(),

@@ -86,7 +86,7 @@ impl Node {
     }
 
     /// An error unless it is a regular file.
-    pub fn must_be_file(&self) -> nix::Result<()> {
+    pub(crate) fn must_be_file(&self) -> nix::Result<()> {
         match self.kind {
             SFlag::S_IFREG => Ok(()),
             SFlag::S_IFDIR => Err(Errno::EISDIR),
@@ -95,7 +95,7 @@ impl Node {
     }
 
     /// Whether a sync would only overwrite blocks that it has, for which a file system needs no journal commit.
-    pub fn is_only_overwritten(&self) -> bool {
+    pub(crate) fn is_only_overwritten(&self) -> bool {
         if self.kind != SFlag::S_IFREG || self.is_resized {
             return false;
         }
@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// Sets its times, where given.
-    pub fn set_times(&mut self, accessed: TimeSpec, modified: TimeSpec) -> nix::Result<()> {
+    pub(crate) fn set_times(&mut self, accessed: TimeSpec, modified: TimeSpec) -> nix::Result<()> {
         if modified != TimeSpec::UTIME_OMIT {
             self.modified = None;
         }

@@ -99,7 +99,7 @@ impl Points {
 
     /// While a node is down, only the campaign's own commands change its files, such as one that prepares a new member.
     /// Those have no points: the server is not to blame for what they leave half done.
-    pub fn set_node_down(&self, is_down: bool) {
+    pub(crate) fn set_node_down(&self, is_down: bool) {
         self.state().is_node_down = is_down;
     }
 
@@ -185,7 +185,7 @@ impl Armed {
             (false, true) if self.fault.prefer.is_empty() && rng.chance(1, odds) => 0,
             (false, _) => rng.between(60, 90),
         };
-        Duration::from_millis(self.fault.within_ms.saturating_mul(percent) / 100)
+        Duration::from_millis(self.fault.within_ms.unwrap_or(0).saturating_mul(percent) / 100)
     }
 }
 
@@ -240,7 +240,7 @@ mod tests {
     fn each_rare_point_is_tried_once_before_any_common_one() {
         let (points, mut tried) = (Points::default(), Vec::new());
         for seed in 0..100 {
-            let mut reached = points.arm(CrashPoint { within_ms: 3_600_000, ..ANY }, None, Seed(seed));
+            let mut reached = points.arm(CrashPoint { within_ms: Some(3_600_000), ..ANY }, None, Seed(seed));
             for operation in [Write; 20].into_iter().chain([Create, Sync, Rename]) {
                 let _ = points.pass(Side::Before, operation, "f".as_ref());
             }
@@ -256,7 +256,7 @@ mod tests {
             let points = Points::default();
             let prefer = vec!["kv: before rename f".into()];
             let mut reached =
-                points.arm(CrashPoint { within_ms: 3_600_000, prefer, ..ANY }, None, Seed(seed));
+                points.arm(CrashPoint { within_ms: Some(3_600_000), prefer, ..ANY }, None, Seed(seed));
             for operation in [Write; 20].into_iter().chain([Create, Sync, Rename]) {
                 let _ = points.pass(Side::Before, operation, "f".as_ref());
             }

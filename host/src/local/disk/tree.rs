@@ -134,7 +134,7 @@ impl Tree {
     // ---- names ----------------------------------------------------------------------------------------
 
     /// Looks up `name` in `folder`, and counts it as a lookup of the kernel.
-    pub fn look_up(&mut self, folder: u64, name: &OsStr) -> nix::Result<FileStat> {
+    pub(crate) fn look_up(&mut self, folder: u64, name: &OsStr) -> nix::Result<FileStat> {
         let stat = self.find(folder, name)?;
         let is_known = self.nodes.contains_key(&stat.st_ino);
         let new = if is_known { None } else { Some(Node::open(&self.node(folder)?.file, name)?) };
@@ -324,13 +324,18 @@ impl Tree {
     }
 
     /// Changes its owner.
-    pub fn set_owner(&mut self, inode: u64, user: Option<u32>, group: Option<u32>) -> nix::Result<()> {
+    pub(crate) fn set_owner(&mut self, inode: u64, user: Option<u32>, group: Option<u32>) -> nix::Result<()> {
         let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
         fchownat(&self.node(inode)?.file, "", user, group, AtFlags::AT_EMPTY_PATH)
     }
 
     /// Changes its times.
-    pub fn set_times(&mut self, inode: u64, accessed: TimeSpec, modified: TimeSpec) -> nix::Result<()> {
+    pub(crate) fn set_times(
+        &mut self,
+        inode: u64,
+        accessed: TimeSpec,
+        modified: TimeSpec,
+    ) -> nix::Result<()> {
         self.node_mut(inode)?.set_times(accessed, modified)
     }
 
@@ -369,7 +374,7 @@ impl Tree {
     }
 
     /// Whether a sync has nothing to write or to report.
-    pub fn is_synced(&self, inode: u64) -> bool {
+    pub(crate) fn is_synced(&self, inode: u64) -> bool {
         self.node(inode).is_ok_and(|node| node.unsynced.bytes() == 0 && node.failed_sync.is_none())
             && self.names.is_synced(&self.lineage(inode))
     }
@@ -380,7 +385,7 @@ impl Tree {
     }
 
     /// As [`Tree::sync`], for either kind of call.
-    pub fn sync_as(&mut self, inode: u64, kind: SyncKind) -> io::Result<()> {
+    pub(crate) fn sync_as(&mut self, inode: u64, kind: SyncKind) -> io::Result<()> {
         let covers_renames = kind == SyncKind::Full || !self.node(inode)?.is_only_overwritten();
         self.names.sync(&self.lineage(inode), self.strictness, covers_renames);
         if self.node(inode)?.must_be_file().is_err() {
@@ -403,7 +408,7 @@ impl Tree {
     }
 
     /// Allocates space, or punches a hole, durably.
-    pub fn allocate(&mut self, inode: u64, mode: i32, offset: u64, length: u64) -> io::Result<()> {
+    pub(crate) fn allocate(&mut self, inode: u64, mode: i32, offset: u64, length: u64) -> io::Result<()> {
         let end = offset.checked_add(length).filter(|end| *end <= i64::MAX as u64).ok_or(Errno::EFBIG)?;
         let flags = FallocateFlags::from_bits(mode).ok_or(Errno::EOPNOTSUPP)?;
         let (keep, punch, zero) = (
@@ -448,7 +453,7 @@ impl Tree {
     }
 
     /// Makes some unsynced pages of each file durable, and the names up to some change.
-    pub fn write_back_some(&mut self, rng: &mut Rng) -> io::Result<()> {
+    pub(crate) fn write_back_some(&mut self, rng: &mut Rng) -> io::Result<()> {
         if self.is_strict() {
             self.names.keep_oldest(rng.between(0, self.names.count() as u64) as usize);
         }

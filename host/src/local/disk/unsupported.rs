@@ -29,27 +29,27 @@ impl Disk {
     }
 
     /// Cannot be called.
-    pub fn write_back_some(&self, _seed: elenchus_core::random::Seed) -> io::Result<()> {
+    pub(crate) fn write_back_some(&self, _seed: elenchus_core::random::Seed) -> io::Result<()> {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn set_strictness(&self, _strictness: super::Strictness) {
+    pub(crate) fn set_strictness(&self, _strictness: super::Strictness) {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn miss_whole_syncs(&self) {
+    pub(crate) fn miss_whole_syncs(&self) {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn sync_names(&self) {
+    pub(crate) fn sync_names(&self) {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn take_undone(&self) -> Vec<super::undone::Undone> {
+    pub(crate) fn take_undone(&self) -> Vec<super::undone::Undone> {
         match self.0 {}
     }
 
@@ -59,7 +59,7 @@ impl Disk {
     }
 
     /// Cannot be called.
-    pub fn end_syncs(&self, _has_power: bool) {
+    pub(crate) fn end_syncs(&self, _has_power: bool) {
         match self.0 {}
     }
 

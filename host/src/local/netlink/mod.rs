@@ -51,12 +51,12 @@ impl Message {
 
     /// Whether the kernel answers this message at all (the first and last message of a batch are not
     /// acknowledged).
-    pub fn expects_answer(&self) -> bool {
+    pub(crate) fn expects_answer(&self) -> bool {
         self.flags() & ACK != 0 || self.is_dump()
     }
 
     /// Whether the answer is a list that ends with its own message.
-    pub fn is_dump(&self) -> bool {
+    pub(crate) fn is_dump(&self) -> bool {
         self.flags() & DUMP == DUMP
     }
 

@@ -46,7 +46,7 @@ impl Connection {
     }
 
     /// Asks for connections in no state at all, which shows only whether the kernel can list any.
-    pub fn list_nothing() -> Message {
+    pub(crate) fn list_nothing() -> Message {
         Message::new(BY_FAMILY, DUMP).body(&[INET, TCP, 0, 0]).body(&[0; 4]).body(&[0; ID])
     }
 
@@ -65,19 +65,19 @@ impl Connection {
     }
 
     /// The number that the kernel gives to no other socket.
-    pub fn cookie(&self) -> u64 {
+    pub(crate) fn cookie(&self) -> u64 {
         let [low, high] =
             [COOKIE, COOKIE + 4].map(|at| u64::from(word(&self.id, at).expect("an id has both")));
         high << 32 | low
     }
 
     /// Ends it, if the socket is still the same.
-    pub fn destroy(&self) -> Message {
+    pub(crate) fn destroy(&self) -> Message {
         request(DESTROY, ACK, self.family, &self.id)
     }
 
     /// A connection that does not exist, between addresses reserved for documentation (RFC 5737).
-    pub fn nonexistent() -> Connection {
+    pub(crate) fn nonexistent() -> Connection {
         let mut id = [0; ID];
         id[0..2].copy_from_slice(&1u16.to_be_bytes());
         id[2..4].copy_from_slice(&1u16.to_be_bytes());

@@ -31,7 +31,7 @@ impl Socket {
     }
 
     /// A socket for open connections, in the current network namespace.
-    pub fn sock_diag() -> io::Result<Socket> {
+    pub(crate) fn sock_diag() -> io::Result<Socket> {
         Socket::open(SockProtocol::NetlinkSockDiag)
     }
 
@@ -43,7 +43,7 @@ impl Socket {
     }
 
     /// Requests a receive buffer of this size. The kernel may grant less.
-    pub fn set_receive_buffer(&self, bytes: usize) -> io::Result<()> {
+    pub(crate) fn set_receive_buffer(&self, bytes: usize) -> io::Result<()> {
         setsockopt(&self.fd, sockopt::RcvBufForce, &bytes)
             .or_else(|_| setsockopt(&self.fd, sockopt::RcvBuf, &bytes))
             .map_err(Into::into)

@@ -25,7 +25,7 @@ impl Assistant {
     /// Waits for the assistant's first message, which follows the set-up of its namespaces.
     pub fn files(&self) -> io::Result<Files> {
         let socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let root = descriptors::receive(&socket)?;
+        let root = descriptors::receive(&*socket)?;
         let mut line = String::new();
         BufReader::new(&*socket).read_line(&mut line)?;
         match (root, serde_json::from_str::<Result<Vec<String>, i32>>(&line)?) {
@@ -37,7 +37,7 @@ impl Assistant {
     pub fn socket(&self) -> io::Result<OwnedFd> {
         let mut socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         socket.write_all(&[SOCKET])?;
-        descriptors::receive(&socket)?
+        descriptors::receive(&*socket)?
             .ok_or_else(|| io::Error::other("no socket can be made outside the trial"))
     }
 

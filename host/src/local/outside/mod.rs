@@ -57,7 +57,7 @@ pub struct View {
     pub hidden: Vec<PathBuf>,
     /// The files and directories that stay the real ones.
     pub real: Vec<PathBuf>,
-    /// An empty directory that receives their changes.
+    /// The directory that receives their changes. It may begin with those of an earlier view: see [`kept_changes`].
     pub changes: PathBuf,
 }
 
@@ -66,6 +66,26 @@ impl View {
     pub fn copies(&self, path: &Path) -> bool {
         self.copied.iter().any(|directory| path.starts_with(directory))
     }
+}
+
+/// In the directory of one overlay: its changes, and a file that says that they were made in memory instead.
+const UPPER: &str = "upper";
+const IN_MEMORY: &str = "in-memory";
+
+/// The directories, relative to the `changes` of a view that has ended, that have all its changes. Another view begins with
+/// them if they are copied to the same paths. `None` if the file system could not hold them, so that they are gone.
+pub fn kept_changes(changes: &Path) -> std::io::Result<Option<Vec<PathBuf>>> {
+    let mut changed = Vec::new();
+    for overlay in changes.read_dir()? {
+        let name = PathBuf::from(overlay?.file_name());
+        if changes.join(&name).join(IN_MEMORY).exists() {
+            return Ok(None);
+        }
+        if changes.join(&name).join(UPPER).read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            changed.push(name.join(UPPER));
+        }
+    }
+    Ok(Some(changed))
 }
 
 /// The files as those processes see them.

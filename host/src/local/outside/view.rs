@@ -3,7 +3,7 @@
 //! What its processes change there is written to the trial's directory instead. So no other trial sees it, and nothing
 //! has to be restored, however the trial ends.
 
-use super::{View, renames};
+use super::{IN_MEMORY, UPPER, View, kept_changes, renames};
 use crate::local::disk::mount_points;
 use crate::local::mounts::{Original, bind, create_mount_point, tmpfs};
 use nix::mount::{MsFlags, mount};
@@ -35,15 +35,27 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
     let changes = Original::open(&view.changes)?;
     let mut refusals = Vec::new();
     let mut overlays = Vec::new();
-    for (number, (original, path, layer)) in layers.iter().enumerate() {
+    let mut inherited = kept_changes(&changes.path())?.unwrap_or_default();
+    for (original, path, layer) in &layers {
+        // The name is the same in every view, so that one can begin with the changes of another.
+        let name = sha1_smol::Sha1::from(path.as_os_str().as_encoded_bytes()).digest().to_string();
         match layer {
-            Layer::Copy => match copy(original, path, &changes.path().join(number.to_string())) {
+            Layer::Copy if inherited.iter().any(|upper| upper.starts_with(&name)) => {
+                overlay(original, path, &changes.path().join(&name))?;
+                inherited.retain(|upper| !upper.starts_with(&name));
+                overlays.push(path);
+            }
+            Layer::Copy => match copy(original, path, &changes.path().join(name)) {
                 Ok(()) => overlays.push(path),
                 Err(_) if !view.copied.contains(path) && !path.starts_with(&view.project) => {}
                 Err(error) => refusals.push(format!("{} ({error})", path.display())),
             },
             Layer::Real => {
                 let from = original.path();
+                // It may lie deep in a directory that seems empty.
+                if view.real.contains(path) {
+                    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+                }
                 let shown = create_mount_point(&from, path).and_then(|()| bind(&from, path));
                 // A socket or a mount of another program may have gone meanwhile.
                 if view.real.contains(path) {
@@ -52,6 +64,9 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
             }
             Layer::Empty => tmpfs(path, 0o755)?,
         }
+    }
+    if !inherited.is_empty() {
+        return Err(io::Error::other("the machine's mounts have changed since the set-up changed its files"));
     }
     renames::enable(&overlays);
     Ok(refusals)
@@ -113,16 +128,17 @@ fn copy(original: &Original, point: &Path, changes: &Path) -> io::Result<()> {
     fs::create_dir_all(changes)?;
     // NFS, FUSE and the overlay of a container cannot hold the changes.
     overlay(original, point, changes).or_else(|_| {
+        fs::write(changes.join(IN_MEMORY), "")?;
         tmpfs(changes, 0o700)?;
         overlay(original, point, changes)
     })
 }
 
 fn overlay(original: &Original, point: &Path, changes: &Path) -> io::Result<()> {
-    let upper = changes.join("upper");
-    let work = changes.join("work");
-    fs::create_dir(&upper)?;
-    fs::create_dir(&work)?;
+    let upper = changes.join(UPPER);
+    fs::create_dir_all(&upper)?;
+    // The kernel refuses one that an earlier attempt at the trial's namespaces has used.
+    let work = tempfile::tempdir_in(changes)?.keep();
     // The top of the view has the attributes of this directory. Only root can give it away.
     let attributes = original.path().metadata()?;
     let _ = chown(&upper, Some(attributes.uid()), Some(attributes.gid()));

@@ -97,13 +97,13 @@ impl NodeQueue {
     }
 
     /// The same queue, which gets no TCP packets with these ports.
-    pub fn sparing(mut self, ports: &[u16]) -> NodeQueue {
+    pub(crate) fn sparing(mut self, ports: &[u16]) -> NodeQueue {
         self.spared_ports = ports.into();
         self
     }
 
     /// The kind of rule that passes packets to this queue.
-    pub fn rule_kind(&self) -> QueueRule {
+    pub(crate) fn rule_kind(&self) -> QueueRule {
         self.rule_kind
     }
 
@@ -126,7 +126,7 @@ impl NodeQueue {
 
     /// Replaces a delay by a longer one, if `fault` is that, and returns how many packets the old one affected.
     /// Held packets keep their times: releasing them would leave the node in silence for the whole new delay.
-    pub fn lengthen_delay(&mut self, fault: PacketFault) -> Option<u64> {
+    pub(crate) fn lengthen_delay(&mut self, fault: PacketFault) -> Option<u64> {
         self.treatment.as_mut()?.lengthen(fault).then(|| std::mem::take(&mut self.affected))
     }
 

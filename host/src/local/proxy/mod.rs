@@ -9,7 +9,7 @@
 //! through it, and new ones. Everything that waited or was ended is counted, as the proof that the cut had an
 //! effect.
 //!
-//! The streams to a node can also be delayed or limited to a rate ([`StreamFaults`]): then a gate passes
+//! The streams to a node can also be delayed or limited to a rate (`StreamFaults`): then a gate passes
 //! pieces of the streams as if each was a packet. Streams have no loss, duplicates or reordering.
 //!
 //! Unlike in a real network, bytes that the kernel has already accepted for the receiver still arrive, and
@@ -17,7 +17,8 @@
 
 mod stream_fault;
 
-pub use stream_fault::{StreamFaults, is_supported};
+pub(crate) use stream_fault::StreamFaults;
+pub use stream_fault::is_supported;
 
 use super::addresses::Addresses;
 use super::links::{DirectedLink, LinkBackend};
@@ -151,7 +152,7 @@ pub struct Proxy {
 
 impl Proxy {
     /// Faults of the same links: delay and a limited rate.
-    pub fn stream_faults(&self, nodes: &[NodeId]) -> StreamFaults {
+    pub(crate) fn stream_faults(&self, nodes: &[NodeId]) -> StreamFaults {
         StreamFaults::new(nodes, self.gates.clone())
     }
 

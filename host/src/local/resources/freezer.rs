@@ -19,7 +19,7 @@ const EVENTS: &str = "cgroup.events";
 
 /// A frozen group of a node.
 #[derive(Debug)]
-pub struct Freeze {
+pub(crate) struct Freeze {
     group: PathBuf,
     home: PathBuf,
 }
@@ -42,11 +42,6 @@ impl Freeze {
             return Err(error);
         }
         Ok(freeze)
-    }
-
-    /// The path of the group.
-    pub fn group(&self) -> &Path {
-        &self.group
     }
 
     /// Freezes these processes. Returns how many of them were not in the group before.
@@ -174,9 +169,9 @@ mod tests {
         let freeze = counter.freeze(&format!("freeze{}", std::process::id()));
         assert!(!counter.counts_within(Duration::from_millis(500)));
         freeze.end(true).expect("thawed");
-        assert!(counter.counts() && freeze.group().exists(), "a limit may still need it");
+        assert!(counter.counts() && freeze.group.exists(), "a limit may still need it");
         freeze.end(false).expect("removed");
-        assert!(counter.counts() && !freeze.group().exists());
+        assert!(counter.counts() && !freeze.group.exists());
         freeze.end(false).expect("again");
     }
 
@@ -191,6 +186,6 @@ mod tests {
         counter.child.wait().expect("it dies");
         // A `sleep` that the shell has started may still be in the group, and continues.
         assert_eq!(crate::local::resources::sweep(&token).expect("swept"), 1);
-        assert!(!freeze.group().exists());
+        assert!(!freeze.group.exists());
     }
 }

@@ -4,14 +4,14 @@
 //! that [`sweep`] finds exactly the groups that a killed trial left behind. Only a user with write permission
 //! there can limit a node: usually root.
 //!
-//! In version 2 a process is in one group only. So a limit and a [`freezer::Freeze`] of one node share a
+//! In version 2 a process is in one group only. So a limit and a `freezer::Freeze` of one node share a
 //! group there.
 
 pub(crate) mod controllers;
 pub mod freezer;
 #[cfg(target_os = "linux")]
 pub(crate) mod groups;
-pub mod hierarchy;
+pub(crate) mod hierarchy;
 #[cfg(target_os = "linux")]
 pub(super) mod sweeper;
 
@@ -44,7 +44,7 @@ pub struct Restriction {
 
 impl Restriction {
     /// Limits these processes of `node`, in the trial with this token.
-    pub fn impose(token: &str, node: &str, pids: &[i32], limit: Limit) -> io::Result<Restriction> {
+    pub(crate) fn impose(token: &str, node: &str, pids: &[i32], limit: Limit) -> io::Result<Restriction> {
         // Usually that was done before the trial. If it failed then, this reports why.
         controllers::enable(token)?;
         let hierarchy = find_hierarchy(controller(limit)).map_err(io::Error::other)?;
@@ -67,7 +67,7 @@ impl Restriction {
     }
 
     /// Limits these processes, too. Those that have ended are ignored.
-    pub fn add_processes(&self, pids: &[i32]) -> io::Result<()> {
+    pub(crate) fn add_processes(&self, pids: &[i32]) -> io::Result<()> {
         pids.iter().try_for_each(|pid| move_process(&self.group, *pid))
     }
 
@@ -82,7 +82,7 @@ impl Restriction {
     }
 
     /// How often the limit took effect so far: throttled CPU time, refused memory.
-    pub fn times_applied(&self) -> io::Result<u64> {
+    pub(crate) fn times_applied(&self) -> io::Result<u64> {
         Ok(self.read_counter()?.saturating_sub(self.earlier) + self.killed.len() as u64)
     }
 

@@ -21,7 +21,7 @@ pub(super) fn run(tracer: &mut Tracer<'_>, fault: &Fault, rng: &mut Rng) {
     tracer.freeze();
     tracer.breakpoints.remove_all();
     // The other threads need some time to learn what has changed.
-    let longest = Duration::from_millis(fault.holds.ms);
+    let longest = Duration::from_millis(fault.holds.ms());
     let lag = rng.duration(longest / 5, longest);
     fault.record(&tracer.describe(point), lag);
     while !tracer.is_over() {

@@ -98,7 +98,7 @@ impl Holder<'_, '_> {
 
     /// Busy points can try every order of magnitude. A rare one has few chances, so its holds are seldom short.
     fn length(&mut self, point: Point) -> Duration {
-        let longest_ms = self.fault.holds.ms;
+        let longest_ms = self.fault.holds.ms();
         if matches!(point, Point::Function(site) if self.rare.contains(&site)) {
             return Duration::from_millis(self.rng.between(1, longest_ms));
         }

@@ -84,9 +84,9 @@ impl Threads {
     }
 
     /// Ends the node's freeze early, if it has one.
-    pub fn thaw(&self, node: &NodeId) {
+    pub(crate) fn thaw(&self, node: &NodeId) {
         if let Some(active) = self.active.borrow().get(node)
-            && active.fault.holds.action == Action::Freeze
+            && active.fault.holds.action() == Action::Freeze
         {
             active.fault.is_healed.store(true, Ordering::Relaxed);
         }
@@ -127,7 +127,7 @@ impl Threads {
         let rounds = thread::Builder::new().name("threads".into()).spawn(move || shared.run());
         let rounds = rounds.map_err(|error| format!("cannot start a thread: {error}"))?;
         self.active.borrow_mut().insert(node.clone(), Active { fault: fault.clone(), rounds });
-        wait_until(|| fault.holds.action == Action::Hold || fault.has_frozen()).await;
+        wait_until(|| fault.holds.action() == Action::Hold || fault.has_frozen()).await;
         Ok(())
     }
 }
@@ -185,7 +185,7 @@ impl Fault {
         if !process::may_share_memory(pid, ancestor) {
             tracer.breakpoints = breakpoints.unwrap_or_default();
         }
-        match self.holds.action {
+        match self.holds.action() {
             Action::Hold => holds::run(&mut tracer, self, rng),
             Action::Freeze => freeze::run(&mut tracer, self, rng),
         }
@@ -193,7 +193,7 @@ impl Fault {
     }
 
     fn has_frozen(&self) -> bool {
-        self.holds.action == Action::Freeze && !lock(&self.places).is_empty()
+        self.holds.action() == Action::Freeze && !lock(&self.places).is_empty()
     }
 
     fn record(&self, place: &str, length: Duration) {
@@ -212,7 +212,7 @@ impl Fault {
         let describe =
             |(place, tally): &(String, Tally)| format!("{place} ({} ms)", tally.longest.as_millis());
         let list = Vec::from_iter(places.iter().take(PLACES_MAX).map(describe)).join(", ");
-        let text = match (count, self.holds.action) {
+        let text = match (count, self.holds.action()) {
             (0, _) => format!(
                 "no thread was held: {}",
                 lock(&self.obstacle).as_deref().unwrap_or("none reached a chosen point")

@@ -41,7 +41,7 @@ impl Subject {
     }
 
     async fn inject(&self, action: Action, functions: Option<&str>) {
-        let holds = Holds { action, functions: functions.map(Into::into), ms: 2 };
+        let holds = Holds { action: Some(action), functions: functions.map(Into::into), ms: Some(2) };
         self.threads.set(&self.node, Some(holds)).await.unwrap();
     }
 

@@ -57,7 +57,7 @@ impl NodeClock {
     }
 
     /// Patches the processes that are not patched yet.
-    pub fn patch_new(&mut self, leader: Identity, deadline: Instant) -> Result<(), NodeClockError> {
+    pub(crate) fn patch_new(&mut self, leader: Identity, deadline: Instant) -> Result<(), NodeClockError> {
         let mut patched = BTreeSet::new();
         for _ in 0..ROUNDS {
             let processes = processes(leader)?;
@@ -128,7 +128,7 @@ impl NodeClock {
     }
 
     /// Whether a wrong time was read since the last call.
-    pub fn was_read(&mut self) -> bool {
+    pub(crate) fn was_read(&mut self) -> bool {
         let reads = self.each_shown().map(|observed| observed.reads).fold(0, u64::saturating_add);
         std::mem::replace(&mut self.reads, reads) < reads
     }

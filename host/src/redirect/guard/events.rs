@@ -15,7 +15,7 @@ pub enum Event {
     Opened(u64),
     /// It has reached a server outside the trial. Each guard says so once.
     Passed(Destination),
-    /// It has used the system's usual port, and so reached the trial's server. Each guard says so once.
+    /// It has used a system's usual port, and so reached the trial's server. Each guard says so once for each system.
     Redirected(Destination),
     /// It has spoken the system's protocol to a server outside the trial.
     Stopped(Destination),

@@ -1,20 +1,23 @@
-//! Keeps an application away from other servers of its system's kind, such as the developer's own database.
+//! Keeps an application away from other servers of its systems' kinds, such as the developer's own database.
 //!
 //! | a connection to | goes |
 //! |---|---|
-//! | the trial's ports, or a server that the application has started | there |
-//! | the system's usual port on this machine | to the trial's server |
-//! | anything else | through a relay, which ends it if it speaks the system's protocol |
+//! | the trial's ports | there |
+//! | a server that the application has started | there; with `handover`, through the trial's proxy if it speaks HTTP |
+//! | a system's usual port on this machine | to the trial's server |
+//! | anything else | through a relay, which ends it if it speaks a system's protocol |
 //!
 //! `watch` decides that, `relay` forwards the bytes, and `events` tells the other processes of the trial.
 
 mod events;
+mod handover;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub(super) mod relay;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub(super) mod watch;
 
 pub use events::{Event, Events};
+pub use handover::{Handovers, with_short_path};
 
 use super::protocol::Protocol;
 use serde::{Deserialize, Serialize};
@@ -23,18 +26,20 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 /// Where one process of an application, and its children, may connect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {
-    /// `None` if it cannot be recognised.
-    pub protocol: Option<Protocol>,
-    /// The system's usual port, with the trial's that replaces it.
-    pub usual: Option<(u16, SocketAddrV4)>,
+    /// Those of the trial's systems, as far as they can be recognised.
+    pub protocols: Vec<Protocol>,
+    /// The usual port of each system, with the trial's that replaces it.
+    pub usual: Vec<(u16, SocketAddrV4)>,
     /// The addresses that belong to the trial.
     pub own: Vec<SocketAddrV4>,
     /// The servers that the user allows: `HOST`, `HOST:PORT` or the path of a socket.
     pub allowed: Vec<String>,
     /// The file of the trial's [`Events`].
     pub events: PathBuf,
+    /// The socket of the proxy's [`Handovers`], if the calls to the application's own HTTP services can have faults.
+    pub handover: Option<PathBuf>,
 }
 
 /// The address of a server.
@@ -44,6 +49,15 @@ pub enum Destination {
     Tcp(SocketAddr),
     /// An absolute path without links.
     Unix(PathBuf),
+}
+
+impl Destination {
+    fn port(&self) -> Option<u16> {
+        match self {
+            Destination::Tcp(address) => Some(address.port()),
+            Destination::Unix(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for Destination {
@@ -84,7 +98,7 @@ mod tests {
     fn an_entry_allows_one_port_or_all_ports_of_its_host() {
         let allows = |entry: &str, address: &str| {
             let allowed = vec![entry.to_owned()];
-            let guard = Guard { protocol: None, usual: None, own: vec![], allowed, events: PathBuf::new() };
+            let guard = Guard { allowed, ..Guard::default() };
             guard.allows(&Destination::Tcp(address.parse().unwrap()))
         };
         assert!(allows("localhost:6380", "127.0.0.1:6380") && allows("127.0.0.1:6380", "[::1]:6380"));

@@ -1,18 +1,19 @@
-//! Forwards a connection of an application to a server outside the trial, for as long as its bytes may pass.
+//! Forwards a connection of an application to a server that is not a node, for as long as its bytes may pass.
 
 use super::Destination;
 use crate::redirect::kernel::connect_instead;
 use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, getsockopt, recvmsg, sendmsg, sockopt,
+    ControlMessage, ControlMessageOwned, MsgFlags, getsockopt, recv, recvmsg, sendmsg, sockopt,
 };
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -150,6 +151,53 @@ pub(super) fn start(
         SENDING.fetch_sub(1, Ordering::SeqCst);
     });
     requests.map(drop).inspect_err(|_| _ = SENDING.fetch_sub(1, Ordering::SeqCst))
+}
+
+/// How a connection begins.
+pub(super) enum Opening {
+    /// The client has sent these bytes.
+    Request(Vec<u8>),
+    /// The server has spoken first.
+    Greeting,
+    /// One side has left without a word, as a probe for readiness does.
+    Closed,
+}
+
+/// Waits in a thread for the first bytes, and leaves them unread. It then forwards everything, unless someone else
+/// `takes_over`.
+pub(super) fn start_unless(
+    client: Socket,
+    server: Socket,
+    takes_over: impl FnOnce(Opening, &Socket, &Socket) -> bool + Send + 'static,
+) -> io::Result<()> {
+    SENDING.fetch_add(1, Ordering::SeqCst);
+    let waiting = thread::Builder::new().spawn(move || {
+        if !takes_over(await_opening(&client, &server), &client, &server) {
+            // Without threads, both sockets are closed.
+            let _ = start(client, server, |_, _, _| true);
+        }
+        SENDING.fetch_sub(1, Ordering::SeqCst);
+    });
+    waiting.map(drop).inspect_err(|_| _ = SENDING.fetch_sub(1, Ordering::SeqCst))
+}
+
+fn await_opening(client: &Socket, server: &Socket) -> Opening {
+    let mut both = [client, server].map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
+    while poll(&mut both, PollTimeout::NONE) == Err(Errno::EINTR) {}
+    // Even a peek would consume the error of a reset, which the relay must pass on.
+    if both.iter().any(|side| side.revents().is_some_and(|events| events.contains(PollFlags::POLLERR))) {
+        return Opening::Closed;
+    }
+    let mut bytes = vec![0; BUFFER_BYTES];
+    let mut peek = |socket: &Socket| {
+        recv(socket.as_raw_fd(), &mut bytes, MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT).unwrap_or(0)
+    };
+    if peek(server) > 0 {
+        return Opening::Greeting;
+    }
+    let length = peek(client);
+    bytes.truncate(length);
+    if bytes.is_empty() { Opening::Closed } else { Opening::Request(bytes) }
 }
 
 /// Waits until what the clients have sent is forwarded. They must have ended.

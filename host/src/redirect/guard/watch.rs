@@ -1,8 +1,9 @@
 //! Answers the `connect` and `listen` calls of a guarded process.
 
-use super::relay::{self, Entrances, Side};
-use super::{Destination, Event, Events, Guard};
+use super::relay::{self, Entrances, Opening, Side};
+use super::{Destination, Event, Events, Guard, handover};
 use crate::redirect::kernel::{connect_instead, is_in_own_network};
+use crate::redirect::protocol::{opens_http, opens_websocket};
 use crate::seccomp::Answer;
 use nix::errno::Errno;
 use socket2::{SockAddr, Socket};
@@ -10,7 +11,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// The most destinations that one guard reports.
 const REPORTED_MAX: usize = 100;
@@ -21,7 +22,6 @@ const SYSTEM_SOCKETS: [&str; 4] = ["/run/dbus", "/run/nscd", "/run/systemd", "/v
 pub(in crate::redirect) struct Watch {
     guard: Guard,
     entrances: Entrances,
-    first_redirection: Once,
     state: Mutex<State>,
 }
 
@@ -29,19 +29,24 @@ struct State {
     events: Events,
     /// Where any process of the application listens.
     servers: BTreeSet<Destination>,
+    /// The ports of those servers that have turned out not to speak HTTP.
+    other_ports: BTreeSet<u16>,
     passed: BTreeSet<Destination>,
+    /// The trial's ports that the application has reached through a usual port.
+    redirected: BTreeSet<SocketAddrV4>,
 }
 
 impl Watch {
     pub fn new(guard: &Guard) -> io::Result<Arc<Watch>> {
         let events = Events::open(&guard.events)?;
-        let state = Mutex::new(State { events, servers: BTreeSet::new(), passed: BTreeSet::new() });
-        Ok(Arc::new(Watch {
-            guard: guard.clone(),
-            entrances: Entrances::default(),
-            first_redirection: Once::new(),
-            state,
-        }))
+        let state = Mutex::new(State {
+            events,
+            servers: BTreeSet::new(),
+            other_ports: BTreeSet::new(),
+            passed: BTreeSet::new(),
+            redirected: BTreeSet::new(),
+        });
+        Ok(Arc::new(Watch { guard: guard.clone(), entrances: Entrances::default(), state }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -49,7 +54,7 @@ impl Watch {
     }
 
     /// Refuses a connection that cannot be examined.
-    pub fn refuse_hidden(&self) -> Answer {
+    pub(crate) fn refuse_hidden(&self) -> Answer {
         self.state().events.write(&Event::Hidden);
         Answer::Return(Err(Errno::EPERM))
     }
@@ -64,7 +69,7 @@ impl Watch {
     }
 
     /// Lets the trial's ports know a socket that is about to connect to them.
-    pub fn vouch_for(&self, socket: &Socket) {
+    pub(crate) fn vouch_for(&self, socket: &Socket) {
         if let Ok(cookie) = socket.cookie() {
             self.state().events.write(&Event::Opened(cookie));
         }
@@ -82,18 +87,20 @@ impl Watch {
             return Answer::Execute;
         }
         if self.is_of_application(&destination) {
-            return Answer::Execute;
+            if !self.may_be_http_service(&destination) {
+                return Answer::Execute;
+            }
+            let watch = self.clone();
+            return Answer::Later(Box::new(move || watch.relay_to_own_server(&socket, destination)));
         }
         if let Some(instead) = self.instead_of_usual(&destination) {
             self.vouch_for(&socket);
-            self.first_redirection.call_once(|| self.state().events.write(&Event::Redirected(destination)));
+            self.note_redirected(destination, instead);
             return Answer::Return(connect_instead(&socket, instead.into()));
         }
-        let may_be_of_system = match (self.guard.protocol, &destination) {
-            (None, _) => false,
-            (Some(_), Destination::Tcp(_)) => true,
-            (Some(protocol), Destination::Unix(_)) => protocol.has_unix_sockets(),
-        };
+        let is_tcp = destination.port().is_some();
+        let may_be_of_system =
+            self.guard.protocols.iter().any(|protocol| is_tcp || protocol.has_unix_sockets());
         if !may_be_of_system {
             self.note_passed(&destination);
             return Answer::Execute;
@@ -107,9 +114,11 @@ impl Watch {
     }
 
     fn is_of_application(&self, destination: &Destination) -> bool {
-        let State { events, servers, .. } = &mut *self.state();
+        let State { events, servers, other_ports, .. } = &mut *self.state();
         for event in events.read() {
             if let Event::Listens(server) = event {
+                // A new server may get the port of one that has ended.
+                other_ports.retain(|port| Some(*port) != server.port());
                 servers.insert(server);
             }
         }
@@ -123,15 +132,39 @@ impl Watch {
     }
 
     fn instead_of_usual(&self, destination: &Destination) -> Option<SocketAddrV4> {
-        let (port, instead) = self.guard.usual?;
         let Destination::Tcp(address) = destination else { return None };
-        (address.port() == port && is_this_machine(address.ip()) && !self.guard.allows(destination))
-            .then_some(instead)
+        let (_, instead) = self.guard.usual.iter().find(|(port, _)| *port == address.port())?;
+        (is_this_machine(address.ip()) && !self.guard.allows(destination)).then_some(*instead)
+    }
+
+    fn may_be_http_service(&self, server: &Destination) -> bool {
+        let is_undecided = server.port().is_some_and(|port| !self.state().other_ports.contains(&port));
+        self.guard.handover.is_some() && is_undecided && !self.guard.allows(server)
+    }
+
+    /// Only the first bytes of a connection show its protocol. If that is not HTTP, they pass unchanged, and the further
+    /// connections to this server are not relayed.
+    fn relay_to_own_server(self: Arc<Self>, socket: &Socket, destination: Destination) -> nix::Result<()> {
+        let server = relay::dial(&destination, socket).map_err(errno)?;
+        let (client, result) = self.entrances.receive(socket, &destination).map_err(errno)?;
+        let is_handed_over = move |opening: Opening, client: &Socket, server: &Socket| match opening {
+            Opening::Request(bytes) if opens_http(&bytes) => {
+                let proxy = self.guard.handover.as_deref();
+                !opens_websocket(&bytes)
+                    && proxy.is_some_and(|proxy| handover::send(proxy, client, server).is_ok())
+            }
+            Opening::Request(_) | Opening::Greeting => {
+                self.state().other_ports.extend(destination.port());
+                false
+            }
+            Opening::Closed => false,
+        };
+        relay::start_unless(client, server, is_handed_over).map_err(errno)?;
+        result
     }
 
     /// The server is dialled first, so that the caller gets the error that it would have got by itself.
     fn relay(self: Arc<Self>, socket: &Socket, destination: Destination) -> nix::Result<()> {
-        let errno = |error: io::Error| error.raw_os_error().map_or(Errno::ETIMEDOUT, Errno::from_raw);
         let server = relay::dial(&destination, socket).map_err(errno)?;
         let (client, result) = self.entrances.receive(socket, &destination).map_err(errno)?;
         let is_allowed = OnceLock::new();
@@ -150,14 +183,17 @@ impl Watch {
     }
 
     fn is_of_system(&self, destination: &Destination, side: Side, opening: &[u8], latest: &[u8]) -> bool {
-        let port = match destination {
-            Destination::Tcp(address) => Some(address.port()),
-            Destination::Unix(_) => None,
-        };
-        self.guard.protocol.is_some_and(|protocol| match side {
-            Side::Client => protocol.is_request(opening, latest, port),
+        self.guard.protocols.iter().any(|protocol| match side {
+            Side::Client => protocol.is_request(opening, latest, destination.port()),
             Side::Server => protocol.is_greeting(opening),
         })
+    }
+
+    fn note_redirected(&self, destination: Destination, instead: SocketAddrV4) {
+        let State { events, redirected, .. } = &mut *self.state();
+        if redirected.insert(instead) {
+            events.write(&Event::Redirected(destination));
+        }
     }
 
     fn note_passed(&self, destination: &Destination) {
@@ -167,6 +203,10 @@ impl Watch {
             events.write(&Event::Passed(destination.clone()));
         }
     }
+}
+
+fn errno(error: io::Error) -> Errno {
+    error.raw_os_error().map_or(Errno::ETIMEDOUT, Errno::from_raw)
 }
 
 /// `None` for a socket that does not exist, an abstract one, and other families.

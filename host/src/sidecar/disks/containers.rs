@@ -91,12 +91,12 @@ impl Containers {
         container.is_killed = false;
     }
 
-    pub fn take_kills(&self, node: &NodeId) -> u64 {
+    pub(crate) fn take_kills(&self, node: &NodeId) -> u64 {
         self.lock().get_mut(node).map_or(0, |container| std::mem::take(&mut container.kills))
     }
 
     /// Whether the node's last run was killed. It is said only once.
-    pub fn take_killed_run(&self, node: &NodeId) -> bool {
+    pub(crate) fn take_killed_run(&self, node: &NodeId) -> bool {
         let mut all = self.lock();
         all.get_mut(node).is_some_and(|container| container.is_killed && container.run.take().is_some())
     }

@@ -3,7 +3,8 @@
 use super::command::Output;
 use super::error::{AttemptError, Deadline, SshCause, attempt_error, local_error, start_error};
 use super::session::Connection;
-use super::transport::{CHUNK, Streams};
+use super::transport::CHUNK;
+use crate::bounded::Streams;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::Channel;
 use std::io::{self, Read, Write};

@@ -5,7 +5,8 @@
 
 use super::error::{AttemptError, Deadline, SshCause};
 use super::login_shell::{self, AfterMarker};
-use super::transport::{Streams, Transport};
+use super::transport::Transport;
+use crate::bounded::Streams;
 use crate::shell::quoted;
 use std::io::{self, Read, Write};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::command::Output;
 use super::error::{AttemptError, Deadline, SshCause, local_error};
 use super::openssh::Master;
 use super::session::{self, Connection};
-use std::io::{Read, Write};
+use crate::bounded::Streams;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
@@ -17,13 +17,6 @@ pub(super) const CHUNK: usize = 1 << 16;
 pub(super) enum Transport {
     Library(Connection),
     Program(Arc<Master>),
-}
-
-/// The standard streams of a command.
-pub(super) struct Streams<'a> {
-    pub input: &'a mut dyn Read,
-    /// Standard output and standard error.
-    pub outputs: [&'a mut dyn Write; 2],
 }
 
 impl Transport {

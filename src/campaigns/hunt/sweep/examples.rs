@@ -13,7 +13,8 @@ fn calls() -> Vec<ApplicationCall> {
 }
 
 pub(super) fn recording() -> Swept {
-    Swept { calls: calls(), recording: Some(Recording::default()), ..Swept::default() }
+    let recording = Recording { is_repeatable: Some(true), ..Recording::default() };
+    Swept { calls: calls(), recording: Some(recording), ..Swept::default() }
 }
 
 /// A trial with one fault at the call, after which the command made the call again.

@@ -41,13 +41,14 @@ impl Progress {
     }
 }
 
-/// The pace so far includes the recordings, the optional faults and the confirmations. But the faults that last for long
+/// The pace since the recordings includes the rehearsals, the optional faults and the confirmations. But the faults that last for long
 /// come last, so the time for which their trials will wait is added.
 fn ms_left(rows: &Rows, (tested, untested): (&[CallFault], &[CallFault]), jobs: usize) -> u64 {
     let jobs = if has_run_in_parallel(rows) { jobs as u64 } else { 1 };
     let waiting_ms =
         |faults: &[CallFault]| faults.iter().map(|it| duration_ms(it.action)).sum::<u64>() / jobs;
-    let working_ms = results::spent_ms(rows).saturating_sub(waiting_ms(tested));
+    let recording_ms = rows.values().filter(|row| row.is_recording()).filter_map(|row| row.spent_ms).max();
+    let working_ms = results::spent_ms(rows).saturating_sub(recording_ms.unwrap_or(0) + waiting_ms(tested));
     working_ms * untested.len() as u64 / tested.len() as u64 + waiting_ms(untested)
 }
 
@@ -72,7 +73,7 @@ impl fmt::Display for Progress {
         write!(f, "{} of {} faults tested", self.tested, self.all)?;
         match self.minutes_left {
             Some(minutes) => write!(f, "; the others take about {minutes} min"),
-            None if self.tested == self.all => write!(f, "; trying later occurrences and second faults"),
+            None if self.tested == self.all => write!(f, "; trying optional ones"),
             None => Ok(()),
         }
     }
@@ -105,10 +106,10 @@ mod tests {
     fn the_estimate_follows_the_pace_and_adds_the_slow_faults() {
         assert_eq!(progress(&[]).to_string(), "0 of 7 faults tested");
         let quick = progress(&[Action::LoseRequest, Action::LoseReply, Action::Reset, Action::Restart]);
-        // Five minutes for four faults give 225 s for three, which also wait for 58 s.
-        assert_eq!(quick.to_string(), "4 of 7 faults tested; the others take about 5 min");
-        assert_eq!(quick.minutes_needed(), Some(5 + 8));
-        assert!(progress(&Action::ALL).to_string().starts_with("7 of 7 faults tested; trying later"));
+        // Four minutes for four faults give 180 s for three, which also wait for 58 s.
+        assert_eq!(quick.to_string(), "4 of 7 faults tested; the others take about 4 min");
+        assert_eq!(quick.minutes_needed(), Some(5 + 6));
+        assert!(progress(&Action::ALL).to_string().starts_with("7 of 7 faults tested; trying optional"));
         assert_eq!(Progress::of(&Rows::new(), Shard::WHOLE, 1), None);
     }
 }

@@ -7,12 +7,12 @@ use super::exits::{Exit, SIGABRT, SIGBUS, Status};
 use super::failures::Failure;
 use super::{Trial, children, dependencies, network, regex};
 use crate::check::log_files::LogKind;
-use crate::check::outline::{InjectedFault, Outline};
+use crate::check::outline::Outline;
 use crate::files::logs::{Lines, Pattern};
 use crate::files::redaction::Redaction;
 use crate::plan::{Testbed, TrialSpec};
-use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
-use elenchus_core::fault::{DiskFault, Fault, Limit, Target};
+use elenchus_core::crash_point::{Action, CrashPoint};
+use elenchus_core::fault::{DiskFault, FaultAction, Limit, Target};
 use elenchus_core::fault_log;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
@@ -98,22 +98,22 @@ impl Hardship {
         outline.faults.iter().filter_map(|fault| Hardship::of(fault, outline.ended, plan)).collect()
     }
 
-    fn of(InjectedFault { span, spec }: &InjectedFault, end: Time, plan: &TrialSpec) -> Option<Hardship> {
-        let spec = spec.as_ref()?;
+    fn of(span: &fault_log::Span, end: Time, plan: &TrialSpec) -> Option<Hardship> {
+        let spec = span.target.as_ref()?;
         let may_have_hit = span.hit() || span.proof_healed.is_none();
-        let fails_call =
-            span.fault == CRASH_POINT && spec.mode().is_some_and(|it: CrashPoint| it.action == Action::Fail);
-        let kind = match spec.standard() {
-            Some(Fault::Disk { ailment: DiskFault::Full | DiskFault::Failing, .. }) if may_have_hit => {
+        let kind = match &spec.action {
+            FaultAction::Disk { ailment: DiskFault::Full | DiskFault::Failing, .. }
+            | FaultAction::CrashPoint { mode: CrashPoint { action: Action::Fail, .. }, .. }
+                if may_have_hit =>
+            {
                 Kind::DiskError
             }
-            None if fails_call && may_have_hit => Kind::DiskError,
-            Some(Fault::Resources { limit: Limit::Memory { .. }, .. }) => Kind::MemoryLimit,
-            Some(Fault::Clock { .. }) => Kind::Clock,
-            _ if span.fault == elenchus_nemeses::FaultName::Membership.as_str() => Kind::Removal,
-            Some(Fault::Damage { .. }) => Kind::Damage,
-            Some(Fault::Pause { .. }) if plan.testbed() == Testbed::Kubernetes => Kind::PausedPod,
-            None if plan.command_faults.contains_key(&span.fault) => Kind::Command,
+            FaultAction::Resources { limit: Limit::Memory { .. }, .. } => Kind::MemoryLimit,
+            FaultAction::Clock { .. } => Kind::Clock,
+            FaultAction::Membership { .. } => Kind::Removal,
+            FaultAction::Damage { .. } => Kind::Damage,
+            FaultAction::Pause { .. } if plan.testbed() == Testbed::Kubernetes => Kind::PausedPod,
+            FaultAction::Command { name, .. } if plan.command_faults.contains_key(name) => Kind::Command,
             _ => return None,
         };
         // An injection may fail just because its node has stopped.

@@ -35,12 +35,12 @@ mod wrappers;
 pub(crate) use assertions::{CHECKER as ASSERTIONS, EVENTS};
 pub(crate) use steps::{DATA_CHECK, MEMBERS, REPLICAS, RESTART};
 
-use super::{Checked, new};
 use crate::check::log_files::LogFiles;
 use crate::check::outline::Outline;
 use crate::check::trial::RecordedTrial;
 use crate::plan::TrialSpec;
 use crate::run::audit::record::Down;
+use elenchus_checkers::recovery;
 use elenchus_core::budget::Budget;
 use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -122,39 +122,41 @@ impl<'t> Trial<'t> {
     }
 }
 
-/// The verdicts `crashes` and `assertions`, and `recovery` with the nodes that were down.
-///
-/// The checker `crashes` has seen only the exits in the history, so this replaces its verdict. A plan without an audit
-/// only gets that verdict corrected.
-pub(in crate::check) fn failures(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
-    let Some(trial) = Trial::of(stored, earlier) else { return Vec::new() };
+/// The verdicts on the nodes' failures. They include the history's `crashes` and `recovery`, which saw no logs.
+pub(in crate::check) struct NodeFailures {
+    /// The history's `crashes` without the clean shutdowns, unless none is left or `of_logs` has that verdict.
+    pub exits: Option<Verdict>,
+    /// The history's `recovery`, with the nodes that were down.
+    pub recovery: Option<Verdict>,
+    /// `crashes` and `assertions`, if the plan has an audit.
+    pub of_logs: Vec<Verdict>,
+}
+
+/// `None` if there is nothing to add to the verdicts on the history.
+pub(in crate::check) fn failures(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Option<NodeFailures> {
+    let trial = Trial::of(stored, earlier)?;
     let is_audited = trial.plan.audit.is_some();
     let down = down(&trial, stored, earlier);
     if !is_audited && down.is_empty() && !trial.exits().iter().any(Exit::may_be_clean) {
-        return Vec::new();
+        return None;
     }
     let failures = Failures::of(&trial, &down);
-    let of_exits = earlier.iter().position(|verdict| figure::CRASHES.of(verdict).is_some());
-    let of_logs = if is_audited { crashes::verdict(&trial, &failures) } else { None };
-    let mut results = Vec::new();
-    if let Some(verdict) = of_logs {
-        results.extend(of_exits.map(Checked::Withdraws));
-        results.push(Checked::New(verdict));
-    } else if let Some(position) = of_exits {
-        results.push(match crashes::without_clean_shutdowns(&trial, &failures, &earlier[position]) {
-            Some(verdict) => Checked::Replaces(position, verdict),
-            None => Checked::Withdraws(position),
-        });
-    }
-    if let Some((position, recovery)) = super::find(earlier, elenchus_checkers::recovery::NAME)
-        && !down.is_empty()
-    {
-        results.push(Checked::Replaces(position, down_nodes::recovery(&trial, &down, &failures, recovery)));
-    }
-    if is_audited {
-        results.extend(new(assertions::verdict(&trial)));
-    }
-    results
+    let crashes = if is_audited { crashes::verdict(&trial, &failures) } else { None };
+    let assertions = if is_audited { assertions::verdict(&trial) } else { None };
+    let exits = match earlier.iter().find(|verdict| is_of_exits(verdict)) {
+        Some(of_exits) if crashes.is_none() => crashes::without_clean_shutdowns(&trial, &failures, of_exits),
+        _ => None,
+    };
+    let recovery = match earlier.iter().find(|verdict| verdict.checker == recovery::NAME) {
+        Some(of_reads) if !down.is_empty() => Some(down_nodes::recovery(&trial, &down, &failures, of_reads)),
+        of_reads => of_reads.cloned(),
+    };
+    Some(NodeFailures { exits, recovery, of_logs: crashes.into_iter().chain(assertions).collect() })
+}
+
+/// Whether this is the verdict on the exits in the history.
+pub(in crate::check) fn is_of_exits(verdict: &Verdict) -> bool {
+    figure::CRASHES.of(verdict).is_some()
 }
 
 /// The instances that were down in the end.
@@ -174,12 +176,12 @@ fn down(trial: &Trial<'_>, stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> V
 }
 
 /// The verdicts on what the audit did with the nodes at the end of the trial.
-pub(super) fn steps(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+pub(super) fn steps(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Verdict> {
     match (&stored.audit, Trial::of(stored, earlier)) {
-        (Some(Ok(record)), Some(trial)) => new(steps::verdicts(&trial, record, earlier)),
+        (Some(Ok(record)), Some(trial)) => steps::verdicts(&trial, record, earlier),
         // The verdict `trial` already says why a trial that ended early was not audited.
         (Some(Err(why)), _) if stored.plan.requires_audit() && stored.early_end().is_none() => {
-            new([Verdict::new("audit", Validity::Unknown, format!("the nodes were not audited: {why}"))])
+            vec![Verdict::new("audit", Validity::Unknown, format!("the nodes were not audited: {why}"))]
         }
         _ => Vec::new(),
     }

@@ -1,9 +1,9 @@
 //! Searches the message log for what explains an anomaly. It is read line by line, since it can be large.
 
 use super::diagram::{self, Shown};
-use crate::check::checks::Checked;
+use crate::check::trial::RecordedTrial;
 use crate::files::{self, open_regular};
-use crate::run::testbed::maelstrom::record::{DELIVERED, LoggedMessage, MESSAGES, NetworkRecord};
+use crate::run::testbed::maelstrom::record::{DELIVERED, LoggedMessage, MESSAGES, NetworkRecord, RECORD};
 use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
@@ -49,22 +49,20 @@ fn mentions(body: &str, number: &str) -> bool {
     })
 }
 
-/// The verdicts about a missing value, with where the messages that contain it were dropped.
-pub(super) fn explain(
-    folder: &Path,
-    record: &NetworkRecord,
-    verdicts: &[Verdict],
-) -> io::Result<Vec<Checked>> {
-    let mut explained = Vec::new();
-    for (position, verdict) in verdicts.iter().enumerate() {
-        let Some(element) = element(verdict) else { continue };
-        let mut anomalies = verdict.anomalies.clone();
-        let sentence = format!("{}; {}", anomalies[0].sentence, drops(folder, record, &element)?);
-        let why = verdict.why.replacen(&anomalies[0].sentence, &sentence, 1);
-        anomalies[0].sentence = sentence;
-        explained.push(Checked::Replaces(position, Verdict { why, anomalies, ..verdict.clone() }));
-    }
-    Ok(explained)
+/// A verdict about a missing value, with where the messages that contain it were dropped.
+pub(in crate::check::checks) fn dropped_messages(
+    trial: &RecordedTrial<'_>,
+    verdict: &Verdict,
+) -> Option<Verdict> {
+    let element = element(verdict)?;
+    // Other trials lack these files. If a Maelstrom trial's are unreadable, `check` has said so.
+    let record = files::read_json(&trial.directory.join(RECORD)).ok()?;
+    let drops = drops(trial.directory, &record, &element).ok()?;
+    let mut anomalies = verdict.anomalies.clone();
+    let sentence = format!("{}; {drops}", anomalies[0].sentence);
+    let why = verdict.why.replacen(&anomalies[0].sentence, &sentence, 1);
+    anomalies[0].sentence = sentence;
+    Some(Verdict { why, anomalies, ..verdict.clone() })
 }
 
 /// Draws the messages around the first anomaly.

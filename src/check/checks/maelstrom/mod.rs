@@ -8,7 +8,8 @@
 mod diagram;
 mod messages;
 
-use super::{Checked, find};
+pub(super) use messages::dropped_messages;
+
 use crate::check::trial::RecordedTrial;
 use crate::files::read_json;
 use crate::run::testbed::maelstrom::record::{NetworkRecord, Problem, RECORD};
@@ -30,40 +31,42 @@ pub(crate) const STRICT: Figure<Validity> = Figure::new("strict");
 /// The checkers of a trial that Maelstrom does not have.
 const STRICTER: [&str; 5] = [PROTOCOL, faults::NAME, evidence::NAME, availability::NAME, perf::NAME];
 
-pub(super) fn check(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+pub(super) fn check(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Verdict> {
     let Some(spec) = &trial.plan.node_program else { return Vec::new() };
     let is_whole = trial.early_end().is_none();
-    let mut results = Vec::new();
-    let mut invoked = 0;
-    if let Some((position, stats)) = find(earlier, stats::NAME) {
-        invoked = figure::Outcomes::of(stats).map_or(0, figure::Outcomes::total);
-        // The verdict `operations` has the same reason, and decides by Maelstrom's rules.
-        results.push(Checked::Replaces(position, Verdict { validity: Validity::Valid, ..stats.clone() }));
-        results.push(Checked::New(operations(stats, spec.availability, is_whole)));
-    }
-    if is_whole
-        && let Some((position, evidence)) = find(earlier, evidence::NAME)
-        && let Some(note) = overload(evidence)
-    {
-        results.push(Checked::Replaces(position, evidence.clone().with_figure(NOTES, json!([note]))));
-    }
+    let stats = earlier.iter().find(|verdict| verdict.checker == stats::NAME);
+    let mut verdicts = Vec::from_iter(stats.map(|stats| operations(stats, spec.availability, is_whole)));
     let record = match read_json::<NetworkRecord>(&trial.directory.join(RECORD)) {
         Ok(record) => record,
         Err(error) => {
-            results.push(Checked::New(Verdict::new(NETWORK, Validity::Unknown, error.to_string())));
-            return results;
+            verdicts.push(Verdict::new(NETWORK, Validity::Unknown, error.to_string()));
+            return verdicts;
         }
     };
-    let limits = limits(spec, earlier, per_operation(record.servers.sent, invoked), is_whole);
-    results.extend(super::new([network(&record, invoked), protocol(&record)].into_iter().chain(limits)));
-    let drawn = messages::explain(trial.directory, &record, earlier).and_then(|explained| {
-        results.extend(explained);
-        messages::draw(trial.directory, &record, earlier)
-    });
-    if let Err(error) = drawn {
+    let invoked = stats.and_then(figure::Outcomes::of).map_or(0, figure::Outcomes::total);
+    verdicts.extend([network(&record, invoked), protocol(&record)]);
+    verdicts.extend(limits(spec, earlier, per_operation(record.servers.sent, invoked), is_whole));
+    if let Err(error) = messages::draw(trial.directory, &record, earlier) {
         message!("elenchus: cannot draw the messages: {error}; the verdict is not affected");
     }
-    results
+    verdicts
+}
+
+/// `stats` keeps only its figures: the verdict `operations` has the same reason, and decides by Maelstrom's rules.
+pub(super) fn superseded_stats(trial: &RecordedTrial<'_>, verdict: &Verdict) -> Option<Verdict> {
+    if verdict.checker != stats::NAME || trial.plan.node_program.is_none() {
+        return None;
+    }
+    Some(Verdict { validity: Validity::Valid, ..verdict.clone() })
+}
+
+/// `evidence` gets a note if a whole trial has not reached its rate.
+pub(super) fn missed_rate(trial: &RecordedTrial<'_>, verdict: &Verdict) -> Option<Verdict> {
+    if verdict.checker != evidence::NAME || trial.plan.node_program.is_none() || trial.early_end().is_some() {
+        return None;
+    }
+    let note = overload(verdict)?;
+    Some(verdict.clone().with_figure(NOTES, json!([note])))
 }
 
 /// Whether a verdict fails a trial that Maelstrom would pass, and the user has not asked for `--strict`.

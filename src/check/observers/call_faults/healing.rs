@@ -2,18 +2,22 @@
 
 use super::super::runs::shortfall;
 use super::judgement::{Evidence, Judgement, UNFINISHED, failure};
+use elenchus_core::call_fault::needs_no_comparison;
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{CommandRun, Phase, WorkerCall};
 use elenchus_core::verdict::Validity;
 
 impl<'e> Evidence<'e> {
-    /// `None` if the command cannot be repeated.
+    /// `None` if the command cannot be repeated, or need not be.
     pub(super) fn after_healing(&self) -> Option<Judgement<'e>> {
         if self.is_repeatable == Some(false) {
             return None;
         }
         let in_phase = |phase| Vec::from_iter(self.runs.iter().filter(|run| run.phase == phase));
         let healed = in_phase(Phase::Healed);
+        if healed.is_empty() && self.may_end_early && needs_no_comparison(&self.runs[0], self.hits) {
+            return None;
+        }
         let run = healed.first().copied().unwrap_or(&self.runs[0]);
         let judged = |validity, class, sentence| self.judged(run, validity, class, sentence);
         let unfinished = |why: &str| Some(judged(Validity::Unknown, UNFINISHED, why.into()));

@@ -7,10 +7,11 @@ use crate::check::checks::audit::message_identity;
 use crate::run::application::runners::console::Summary;
 use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
+use elenchus_core::application_call::{ApplicationCall, LOCAL_HTTP, Occurrence};
 use elenchus_core::call_fault::{Action, Hit};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
-use elenchus_core::origin::Role;
+use elenchus_core::origin::{Origin, Role};
 use elenchus_core::verdict::Validity;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
@@ -25,10 +26,17 @@ pub(super) struct Evidence<'e> {
     pub hits: &'e [Hit],
     /// The first is the one with the faults.
     pub runs: &'e [CommandRun],
+    /// Those of all runs.
+    pub calls: &'e [ApplicationCall],
+    /// How many of the faults have hit once more in the control run.
+    pub control_hits: usize,
     pub is_repeatable: Option<bool>,
+    /// A run with fewer tests has not passed.
+    pub tests_min: u64,
     pub has_workers: bool,
     /// Whether the campaign says how much more time the workers get, even if that is none.
     pub has_patience: bool,
+    pub may_end_early: bool,
 }
 
 /// What the run with the faults shows, or the runs after healing.
@@ -158,6 +166,12 @@ impl<'e> Evidence<'e> {
         if let Some(shortfall) = shortfall(run, self.runs) {
             return unfinished(format!("the command {shortfall}"));
         }
+        if run.failure.is_none() && run.tests.ran < self.tests_min {
+            return unfinished(format!(
+                "the command ran only {} of its {} tests",
+                run.tests.ran, self.tests_min
+            ));
+        }
         let Some(failure) = failure(run).or_else(|| retried_failure(run)) else {
             let outcome =
                 if self.hits.iter().any(has_no_timeout) { Outcome::NoTimeout } else { Outcome::Passed };
@@ -232,10 +246,23 @@ impl<'e> Evidence<'e> {
                 Outcome::Undecided,
             ),
             _ if has_duplicate => violation("duplicate-write", or_late),
+            ErrorKind::Assertion | ErrorKind::Other if self.hits.iter().any(has_repeated_to_stub) => doubt(
+                format!(
+                    "{failed}, after a harmless retry, which a stub with scripted answers may not expect"
+                ),
+                Outcome::Undecided,
+            ),
             ErrorKind::Other if self.has_false_error() => violation("false-error", Outcome::Failed),
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
                 violation("foreign-reply", or_late)
             }
+            ErrorKind::Assertion if self.hits.iter().any(has_left_job_queued) => doubt(
+                format!(
+                    "{failed}, but the job stayed in its queue, so it may be late rather than lost; to tell, start the \
+                     worker with --worker"
+                ),
+                Outcome::Undecided,
+            ),
             ErrorKind::Assertion if self.has_only_cost_time() => doubt(
                 format!(
                     "{failed}, after it had waited for that reply, which may have outlasted a deadline or a lease (allow 15 s)"
@@ -297,14 +324,30 @@ impl<'e> Evidence<'e> {
             .any(|hit| hit.fault.caller == COMMAND && has_waited(hit) && hit.raced_write.is_none())
     }
 
-    /// Whether a fault has hit work that runs beside the failed test, and has stopped the server or made the test wait. No
-    /// pause can give such work more time, since it runs in the command's own process.
+    /// Whether a fault has hit work that runs beside the failed test, and has stopped the server, made the test wait, or
+    /// interrupted a job. No pause can give such work more time, since it runs in the command's own process.
     fn has_held_up_background(&self) -> bool {
         let Some(failure) = Reason::of(&self.runs[0]).and_then(|reason| reason.failure) else { return false };
         let is_background =
             |hit: &&Hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames);
         let has_stopped = |hit: &Hit| hit.fault.action.stops_server() && self.duplicate().is_none();
-        self.hits.iter().filter(is_background).any(|hit| has_stopped(hit) || self.waited_ms(hit) > WAITING_MS)
+        let has_put_off_job = |hit: &Hit| {
+            let has_worse_effect =
+                self.duplicate().is_some() || hit.resent_write.is_some() || hit.overtaken_by.is_some();
+            !has_worse_effect && self.is_of_worker_thread(&hit.origin)
+        };
+        let is_held_up =
+            |hit: &Hit| has_stopped(hit) || has_put_off_job(hit) || self.waited_ms(hit) > WAITING_MS;
+        self.hits.iter().filter(is_background).any(is_held_up)
+    }
+
+    /// Whether its thread polls for work: it repeats a write that mostly finds nothing to take. A thread that serves the
+    /// test's requests does not. A stack that begins in the same file is taken for the same thread.
+    fn is_of_worker_thread(&self, origin: &Origin) -> bool {
+        let polls = self.calls.iter().filter(|call| call.caller == COMMAND && call.empty > call.values);
+        let mut takers =
+            polls.flat_map(|call| &call.senders).filter(|it| it.firsts.iter().any(Occurrence::is_write));
+        takers.any(|taker| taker.role == Role::Application && origin.begins_like(&taker.frames))
     }
 
     /// How much longer than usual the run has gone on after a fault was over.
@@ -318,7 +361,8 @@ impl<'e> Evidence<'e> {
     /// Whether a stopped server has cost the command time, and no control run has passed after waiting as long.
     fn may_be_of_clock(&self) -> bool {
         let has_passed = |run: &CommandRun| run.phase == Phase::Control && run.failure.is_none();
-        self.hits.iter().any(|hit| hit.held_up_ms().is_some()) && !self.runs.iter().any(has_passed)
+        let Some(stop) = self.hits.iter().position(|hit| hit.held_up_ms().is_some()) else { return false };
+        self.control_hits <= stop || !self.runs.iter().any(has_passed)
     }
 
     /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.
@@ -341,6 +385,17 @@ impl<'e> Evidence<'e> {
 /// Whether the caller has waited on a silent connection, for longer than it would need to notice.
 fn has_no_timeout(hit: &Hit) -> bool {
     hit.fault.action == Action::Silence && !hit.has_given_up && hit.before_end_ms > PROMPT_MS
+}
+
+/// Whether an HTTP service of the tests has got a request twice. It may count its requests, or have only one answer.
+fn has_repeated_to_stub(hit: &Hit) -> bool {
+    let is_stub = hit.fault.server.as_deref() == Some(LOCAL_HTTP);
+    is_stub && !hit.fault.action.is_at_request() && hit.retried_after_ms.is_some()
+}
+
+/// Whether the test has run a step of a worker itself, and the fault has rolled that back. The next step would repeat it.
+fn has_left_job_queued(hit: &Hit) -> bool {
+    hit.holds_job && hit.fault.caller == COMMAND && has_broken_connection(hit)
 }
 
 /// A delay leaves its connection intact, unless the caller closes it. A worker's trouble may reach the test in any form.

@@ -1,110 +1,48 @@
 //! The verdict `command` of a trial with `application.call-faults`: what followed a fault at one call.
 //!
-//! A connection error is no violation. `docs/reference/call-faults.md` has the rules as a table.
+//! A connection error is no violation, and neither is the error that a fault has injected.
+//! `docs/reference/call-faults.md` has the rules as a table.
 
 mod healing;
 mod judgement;
+mod swept;
 #[cfg(test)]
 mod tests;
 
+pub use swept::{Outcome, Recording, Scope, Swept};
+
 use super::idle_workers::IdleWorkers;
 use super::runs::shortfall;
-use super::test_errors::Reason;
+use super::test_errors::{Reason, mark_injected};
 use crate::check::signature::{self, Finding};
 use crate::check::symptom::is_test_failure;
 use crate::plan::TrialSpec;
+use crate::run::application::runners::FAILED_NAMES_MAX;
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
-use elenchus_core::call_fault::{CallFault, CallFaultLog, Hit, Lull};
+use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Hit};
 use elenchus_core::checker::Checker;
-use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun};
 use elenchus_core::fault_log;
 use elenchus_core::figure::{self, Figure, Trace};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::note::NoteKind;
+use elenchus_core::test_report::{Failure, Source};
 use elenchus_core::verdict::{Validity, Verdict};
 use judgement::{Evidence, Judgement, UNFINISHED};
-use serde::{Deserialize, Serialize};
 
 /// What a sweep needs to know about one of its trials.
 pub(crate) const SWEPT: Figure<Swept> = Figure::new("swept");
 /// The signature of an error that is neither a violation nor known to be harmless.
 pub(crate) const UNEXPLAINED: Figure<String> = Figure::new("unexplained_error");
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Swept {
-    /// None in a recording.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<CallFault>,
-    pub outcome: Outcome,
-    /// Those of a recording's first run, or those after the first fault.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub calls: Vec<ApplicationCall>,
-    /// The results of a sweep do not keep them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub lulls: Vec<Lull>,
-    /// The write that the server ran twice.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub repeated_write: Option<String>,
-    /// The servers outside the trial that the application has reached.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub destinations: Vec<String>,
-    /// How long the command's first run took.
-    pub run_ms: u64,
-    /// How many tests that run has passed or failed.
-    pub tests_ran: u64,
-    /// Only in a recording: why the sweep cannot be valid.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gap: Option<String>,
-    /// Only in a recording.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub recording: Option<Recording>,
-    /// Whether its violation has recurred in a run of this very trial.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_recurred: bool,
-    /// Whether the sweep has nothing left to try.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_last: bool,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Recording {
-    /// Whether the command passed a second time against the same cluster.
-    pub is_repeatable: bool,
-    pub can_fail_over: bool,
-    /// Whether it passed beside another trial.
-    pub is_parallel: bool,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Outcome {
-    /// The trial says nothing about the call.
-    #[default]
-    Undecided,
-    NotReached,
-    Passed,
-    /// The command failed with this connection error, which is allowed.
-    Allowed(String),
-    /// The caller kept waiting on a silent connection.
-    NoTimeout,
-    /// The command failed, but passed when it was given more time.
-    Late,
-    Failed,
-    /// The command failed in its run with the fault, and more time for the workers might have helped.
-    FailedOrLate,
-    /// The command failed, although no fault has hit.
-    FailedWithoutFault,
-}
-
 pub(super) struct CallFaultVerdict {
     faults: Vec<CallFault>,
     is_repeatable: Option<bool>,
+    tests_min: u64,
     has_workers: bool,
     has_patience: bool,
+    may_end_early: bool,
     can_fail_over: bool,
     accepted: Vec<String>,
     idle_workers: IdleWorkers,
@@ -117,8 +55,10 @@ impl CallFaultVerdict {
         Some(CallFaultVerdict {
             faults: application.call_faults.clone()?,
             is_repeatable: application.repeatable,
+            tests_min: application.tests_min.unwrap_or(0),
             has_workers: !application.worker.is_empty(),
             has_patience: application.patience.is_some(),
+            may_end_early: plan.may_end_early(),
             can_fail_over: plan.can_fail_over(),
             accepted: plan.accept.clone(),
             idle_workers: IdleWorkers::of(plan),
@@ -127,6 +67,16 @@ impl CallFaultVerdict {
 
     fn of_recording(&self, runs: &[CommandRun], swept: &mut Swept) -> Verdict {
         let first = &runs[0];
+        let mut recording = Recording { can_fail_over: self.can_fail_over, ..Recording::default() };
+        swept.tests.clone_from(&first.tests.names);
+        swept.gap = self.idle_workers.gap(&swept.calls);
+        if first.failure.is_some() {
+            swept.outcome = Outcome::FailedWithoutFault;
+        }
+        if has_failed_only_in_tests(first) {
+            swept.failed_tests.clone_from(&first.failed_tests);
+            swept.recording = (!swept.calls.is_empty()).then_some(recording);
+        }
         if let Some(failure) = judgement::failure(first).or_else(|| shortfall(first, [])) {
             return unknown(format!("the command must first pass without faults, but it {failure}"));
         }
@@ -134,30 +84,32 @@ impl CallFaultVerdict {
             let advice = "make it use the variables that `elenchus up` prints";
             return unknown(format!("the command passed, but made no call to the cluster; {advice}"));
         }
-        let Some(second) = runs.get(1) else { return unknown("the command's second run did not end".into()) };
+        let mut why = format!("the command passed, and made {} distinct calls", swept.calls.len());
+        if self.is_repeatable != Some(false) {
+            let Some(second) = runs.get(1) else {
+                return unknown("the command's second run did not end".into());
+            };
+            let flaw = judgement::failure(second).or_else(|| shortfall(second, runs));
+            recording.is_repeatable = Some(flaw.is_none() && second.requests > 0);
+            why = format!("{why}; run again, it {}", flaw.as_deref().unwrap_or("passed"));
+        }
         swept.outcome = Outcome::Passed;
-        swept.recording = Some(Recording {
-            is_repeatable: second.failure.is_none()
-                && second.requests > 0
-                && shortfall(second, runs).is_none(),
-            can_fail_over: self.can_fail_over,
-            is_parallel: false,
-        });
-        swept.gap = self.idle_workers.gap(&swept.calls);
-        let again = judgement::failure(second).or_else(|| shortfall(second, runs)).unwrap_or("passed".into());
-        let why = format!(
-            "the command passed, and made {} distinct calls; run again, it {again}",
-            swept.calls.len()
-        );
+        swept.recording = Some(recording);
         Verdict::new(COMMAND, Validity::Valid, why)
     }
 
-    fn of_faults(&self, runs: &[CommandRun], hits: &[Hit], swept: &mut Swept) -> Verdict {
+    fn of_faults(
+        &self,
+        runs: &[CommandRun],
+        calls: &[ApplicationCall],
+        (hits, control_hits): (&[Hit], usize),
+        swept: &mut Swept,
+    ) -> Verdict {
         if let Some(missed) = self.faults.get(hits.len()) {
             let call = format!(
                 "{} did not reach {}, so its fault was not tested",
                 missed.subject(),
-                code(&missed.call)
+                missed.object()
             );
             return match judgement::failure(&runs[0]) {
                 Some(failure) if hits.is_empty() => {
@@ -173,12 +125,18 @@ impl CallFaultVerdict {
                 }
             };
         }
+        let mut runs = runs.to_vec();
+        mark_injected(&mut runs[0], &Vec::from_iter(hits.iter().map(|hit| hit.fault.action)));
         let evidence = Evidence {
             hits,
-            runs,
+            runs: &runs,
+            calls,
+            control_hits,
             is_repeatable: self.is_repeatable,
+            tests_min: self.tests_min,
             has_workers: self.has_workers,
             has_patience: self.has_patience,
+            may_end_early: self.may_end_early,
         };
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
@@ -272,12 +230,48 @@ impl Checker for CallFaultVerdict {
             (Some(log), _) if !runs.is_empty() => {
                 swept.calls = log.recovery;
                 swept.lulls = log.lulls;
-                self.of_faults(&runs, &log.hits, &mut swept)
+                // The log ends with the first run, but every fault that hits leaves a note.
+                let all_hits =
+                    notes.iter().filter(|note| note.is(NoteKind::CallFault) && note.field("what").is_some());
+                let control_hits = all_hits.count().saturating_sub(log.hits.len());
+                let calls = ApplicationCall::all(history);
+                let verdict = self.of_faults(&runs, &calls, (&log.hits, control_hits), &mut swept);
+                let is_impossible = log.is_next_impossible && swept.outcome == Outcome::NotReached;
+                match self.faults.get(log.hits.len()) {
+                    Some(next) if is_impossible => unknown(impossibility(next)),
+                    _ => verdict,
+                }
             }
             _ => unknown("no run of the command has ended".into()),
         };
         Ok(verdict.with(SWEPT, swept).with_figure("runs", runs.len()))
     }
+}
+
+/// Whether a plugin has named each failed test, and nothing else has gone wrong. The other tests can then run without them.
+fn has_failed_only_in_tests(run: &CommandRun) -> bool {
+    let is_of_test = |failure: &Failure| failure.source == Source::Runner && failure.test.is_some();
+    let failures = &run.tests.failures;
+    let has_all_names = (1..FAILED_NAMES_MAX).contains(&run.failed_tests.len());
+    !run.has_hung && has_all_names && !failures.is_empty() && failures.iter().all(is_of_test)
+}
+
+/// Why a refusal was not injected at its call.
+fn impossibility(fault: &CallFault) -> String {
+    let places = match fault.action {
+        Action::Conflict => {
+            "a write or a locking read in PostgreSQL or MySQL, or the commit of a serializable transaction in PostgreSQL"
+        }
+        Action::ReadOnly => {
+            "a write in MySQL or Redis, a commit in MySQL, or the first write of a transaction in PostgreSQL"
+        }
+        _ => "a request of HTTP/1.1 outside a pipeline",
+    };
+    format!(
+        "`{}` cannot hit {}, so it was not tested; it can hit {places}",
+        fault.action.name(),
+        fault.object()
+    )
 }
 
 fn unknown(why: String) -> Verdict {

@@ -21,6 +21,7 @@ fn hit(action: Action) -> Hit {
         resent_write: None,
         retried_after_ms: None,
         raced_write: None,
+        holds_job: false,
     }
 }
 
@@ -42,8 +43,10 @@ fn checker(hit: &Hit) -> CallFaultVerdict {
     CallFaultVerdict {
         faults: vec![hit.fault.clone()],
         is_repeatable: Some(true),
+        tests_min: 0,
         has_workers: true,
         has_patience: false,
+        may_end_early: false,
         can_fail_over: false,
         accepted: Vec::new(),
         idle_workers: IdleWorkers::default(),
@@ -51,7 +54,7 @@ fn checker(hit: &Hit) -> CallFaultVerdict {
 }
 
 fn verdict(checker: &CallFaultVerdict, hit: &Hit, runs: &[CommandRun]) -> Verdict {
-    checker.of_faults(runs, std::slice::from_ref(hit), &mut Swept::default())
+    checker.of_faults(runs, &[], (std::slice::from_ref(hit), 1), &mut Swept::default())
 }
 
 #[track_caller]
@@ -87,6 +90,31 @@ fn a_write_that_ran_twice_counts_only_if_the_test_then_fails() {
     expect(&twice, &recovers(Other), Invalid, Some("duplicate-write"));
     expect(&twice, &recovers(Connection), Unknown, None);
     expect(&twice, &[run(Faults, None), run(Healed, None)], Valid, None);
+}
+
+#[test]
+fn a_job_that_a_step_of_the_test_has_left_in_its_queue_is_not_lost() {
+    let of = |caller| Hit {
+        fault: CallFault::at(Action::LoseReply, caller, "UPDATE"),
+        holds_job: true,
+        ..hit(Action::LoseReply)
+    };
+    expect(&of(COMMAND), &recovers(Assertion), Unknown, None);
+    expect(&of(COMMAND), &recovers(Programming), Invalid, Some("programming-error"));
+    expect(&of("worker"), &recovers(Assertion), Invalid, Some("assertion"));
+}
+
+#[test]
+fn a_stub_that_expects_no_retry_accuses_nobody_unless_a_write_ran_twice() {
+    let retried = |action| {
+        let fault =
+            CallFault { server: Some("http".into()), ..CallFault::at(action, COMMAND, "POST /charges") };
+        Hit { fault, retried_after_ms: Some(5), ..hit(action) }
+    };
+    expect(&retried(Action::LoseReply), &recovers(Assertion), Unknown, None);
+    expect(&retried(Action::Http503), &recovers(Assertion), Invalid, Some("assertion"));
+    let twice = Hit { repeated_write: Some("POST /charges".into()), ..retried(Action::LoseReply) };
+    expect(&twice, &recovers(Assertion), Invalid, Some("duplicate-write"));
 }
 
 #[test]
@@ -187,6 +215,9 @@ fn a_restart_that_was_waited_for_accuses_only_a_test_that_bears_a_delay() {
     expect(&waited, &with_control(None), Invalid, Some("assertion"));
     expect(&waited, &with_control(Some(Assertion)), Unknown, None);
     expect(&waited, &recovers(Assertion), Unknown, None);
+    let missed = (std::slice::from_ref(&waited), 0);
+    let verdict = checker(&waited).of_faults(&with_control(None), &[], missed, &mut Swept::default());
+    assert_eq!(verdict.validity, Unknown, "the control has passed without its fault");
 }
 
 #[test]
@@ -216,6 +247,10 @@ fn a_run_with_fewer_tests_has_not_passed() {
     expect(&lost, &with_tests([3, 3]), Valid, None);
     for ran in [[2, 3], [3, 2], [0, 0]] {
         expect(&lost, &with_tests(ran), Unknown, None);
+    }
+    for (tests_min, validity) in [(3, Valid), (4, Unknown)] {
+        let once = CallFaultVerdict { is_repeatable: Some(false), tests_min, ..checker(&lost) };
+        assert_eq!(verdict(&once, &lost, &with_tests([3, 3])[..1]).validity, validity);
     }
 }
 
@@ -306,7 +341,7 @@ fn what_did_not_happen_is_not_valid() {
     let lost = hit(Action::LoseReply);
     expect(&lost, &[run(Faults, None)], Unknown, None);
     expect(&lost, &[run(Faults, None), CommandRun { requests: 0, ..run(Healed, None) }], Unknown, None);
-    let missed = checker(&lost).of_faults(&[run(Faults, None)], &[], &mut Swept::default());
+    let missed = checker(&lost).of_faults(&[run(Faults, None)], &[], (&[], 0), &mut Swept::default());
     assert_eq!(missed.validity, Unknown);
 }
 
@@ -329,4 +364,32 @@ fn a_skipped_run_cannot_be_accepted() {
     let signature = signature::new(COMMAND, UNFINISHED, "\nworker\nBLPOP jobs");
     let accepting = CallFaultVerdict { accepted: vec![signature], ..checker(&lost) };
     assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
+}
+
+#[test]
+fn an_injected_error_is_allowed_only_after_its_own_fault() {
+    let failed = |type_name: &str, message: &str| {
+        let error =
+            TestError { types: vec![type_name.into()], message: message.into(), ..TestError::default() };
+        let mut runs = recovers(Other);
+        runs[0].tests.failures = vec![Failure { chain: vec![error], ..Failure::default() }];
+        runs
+    };
+    let deadlock = failed("DatabaseError", "deadlock detected");
+    expect(&hit(Action::Conflict), &deadlock, Valid, None);
+    expect(&hit(Action::LoseReply), &deadlock, Unknown, None);
+    expect(
+        &hit(Action::Conflict),
+        &failed("TypeError", "deadlock detected"),
+        Invalid,
+        Some("programming-error"),
+    );
+    expect(&hit(Action::Http429), &failed("HTTPError", "HTTP Error 429"), Valid, None);
+    expect(&hit(Action::Http429), &failed("AssertionError", "assert 429 == 200"), Unknown, None);
+    expect(
+        &hit(Action::Http429),
+        &failed("AssertionError", "0 orders at shop.py:429"),
+        Invalid,
+        Some("assertion"),
+    );
 }

@@ -5,9 +5,11 @@
 //!
 //! | module | decides by |
 //! |---|---|
-//! | `types` | the types and codes that a runner reports |
-//! | `words` | the text, where an error has no telling type |
+//! | `types` | the types, codes and origins that a runner reports |
+//! | `injected` | the codes and texts of the errors with which a fault has answered a call |
+//! | `words` | the text of an error that no plugin has reported |
 
+mod injected;
 #[cfg(test)]
 mod printed_tests;
 #[cfg(test)]
@@ -15,9 +17,11 @@ mod tests;
 mod types;
 mod words;
 
+pub(super) use injected::mark_injected;
+
 use elenchus_core::command_run::{CommandRun, ErrorKind, RunError};
 use elenchus_core::program::one_line;
-use elenchus_core::test_report::{Failure, Source, TestError};
+use elenchus_core::test_report::{Failure, Source, TestError, TestPhase};
 
 const MESSAGE_CHARS_MAX: usize = 300;
 
@@ -37,7 +41,7 @@ impl<'r> Reason<'r> {
         let Some(first) = failures.first() else {
             return run.error.clone().map(|error| Reason { error, failure: None, is_own_error: false });
         };
-        let unexplained = failures.iter().find(|failure| !is_of_fault(kind(failure)));
+        let unexplained = failures.iter().find(|it| !is_of_fault(kind(it)) && !is_aftermath(it, first));
         let (failure, kind) = match unexplained {
             Some(later) if is_of_fault(kind(first)) => (later, ErrorKind::Other),
             // The tests may have passed in the end, so that this proves no bug.
@@ -50,10 +54,10 @@ impl<'r> Reason<'r> {
             message: one_line(&text, MESSAGE_CHARS_MAX),
             trace: failure.trace.lines().map(Into::into).collect(),
         };
-        let is_own_error = first.source == Source::Runner
+        let is_own_error = matches!(first.source, Source::Runner | Source::Junit)
             && !run.tests.is_retried
             && first.chain.iter().any(|error| !error.types.is_empty())
-            && told_kinds(&first.chain).all(|kind| kind == ErrorKind::Other);
+            && told_kinds(first).all(|kind| kind == ErrorKind::Other);
         Some(Reason { error, failure: Some(failure), is_own_error })
     }
 
@@ -79,6 +83,15 @@ impl<'r> Reason<'r> {
     }
 }
 
+/// Whether the clean-up of a test has stumbled over what the test left when it died, such as a broken session.
+fn is_aftermath(later: &Failure, first: &Failure) -> bool {
+    let has_died = first.phase == Some(TestPhase::Call) && is_of_fault(kind(first));
+    has_died
+        && later.test == first.test
+        && later.phase == Some(TestPhase::Teardown)
+        && kind(later) == ErrorKind::Other
+}
+
 /// Whether a fault may lead to such an error in correct code.
 fn is_of_fault(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::Connection | ErrorKind::Timeout)
@@ -86,44 +99,52 @@ fn is_of_fault(kind: ErrorKind) -> bool {
 
 fn kind(failure: &Failure) -> ErrorKind {
     let Some((error, causes)) = failure.chain.split_first() else { return ErrorKind::Other };
-    if failure.source != Source::Runner {
+    if matches!(failure.source, Source::PrintedError | Source::PrintedText) {
         return words::of_printed(error, causes, failure.source);
     }
-    let of_causes = causes.iter().map(own_kind).filter(|kind| is_of_fault(*kind));
+    let of_causes =
+        causes.iter().map(|cause| own_kind(cause, failure.source)).filter(|kind| is_of_fault(*kind));
     let cause = of_causes.min_by_key(|kind| *kind != ErrorKind::Connection);
-    match (own_kind(error), cause) {
+    // A message of the test's own, as in Go, has no type. The errors that it quotes are its causes.
+    let is_own_message = error.types.is_empty() && causes.is_empty();
+    let own = if is_own_message { ErrorKind::Assertion } else { own_kind(error, failure.source) };
+    match (own, cause) {
         // The test may only have insisted on a success.
         (ErrorKind::Assertion, Some(_)) => ErrorKind::Other,
-        (ErrorKind::Assertion, None) if words::compares_server_error(&error.message) => ErrorKind::Other,
-        (ErrorKind::Programming, Some(cause)) if types::may_wrap_network_error(error) => cause,
-        (ErrorKind::Other, Some(cause)) if !is_error_of_handler(&failure.chain) => cause,
-        // It is a message of the test's own, as in Go, and quotes no error.
-        (ErrorKind::Other, None) if error.types.is_empty() && causes.is_empty() => {
-            words::of_test_message(&error.message)
+        (ErrorKind::Assertion, None) if failure.chain.iter().any(|error| error.is_injected) => {
+            ErrorKind::Other
         }
+        (ErrorKind::Assertion, None) if is_about_server_error(error, failure.source) => ErrorKind::Other,
+        (ErrorKind::Programming, Some(cause)) if types::may_wrap_network_error(error) => cause,
+        (ErrorKind::Other, Some(cause)) if !is_error_of_handler(failure) => cause,
         (own, _) => own,
     }
 }
 
+/// Whether an assertion is about a status with which the application's own server may report that its database is down.
+fn is_about_server_error(assertion: &TestError, source: Source) -> bool {
+    match source {
+        Source::Runner => matches!(assertion.http_status, Some(500 | 502 | 503 | 504)),
+        _ => words::compares_server_error(&assertion.message),
+    }
+}
+
 /// The kinds of a chain, up to an error that tells more than the ones that were being handled when it was raised.
-fn told_kinds(chain: &[TestError]) -> impl Iterator<Item = ErrorKind> {
+fn told_kinds(failure: &Failure) -> impl Iterator<Item = ErrorKind> {
+    let chain = &failure.chain;
     let telling = chain.iter().position(|error| types::kind(error).is_some());
-    chain[..telling.map_or(chain.len(), |at| at + 1)].iter().map(own_kind)
+    chain[..telling.map_or(chain.len(), |at| at + 1)].iter().map(|error| own_kind(error, failure.source))
 }
 
 /// Whether the code that handled a lost connection has failed in its own way, as when the server refuses its retry.
-fn is_error_of_handler(chain: &[TestError]) -> bool {
-    !told_kinds(chain).any(is_of_fault)
+fn is_error_of_handler(failure: &Failure) -> bool {
+    !told_kinds(failure).any(is_of_fault)
 }
 
-fn own_kind(error: &TestError) -> ErrorKind {
+fn own_kind(error: &TestError, source: Source) -> ErrorKind {
     match types::kind(error) {
         Some(kind) => kind,
-        // A message of the test is judged as a whole.
-        None if error.types.is_empty() && !error.is_from_socket => ErrorKind::Other,
-        // The plugin sees whether a socket has caused it.
-        None if types::is_plain_javascript(error) => words::of_possible_timeout(&error.message),
-        None if types::is_vague(error) => words::of_error(&error.message),
+        None if source == Source::Junit => words::of_error(&error.message),
         None => ErrorKind::Other,
     }
 }

@@ -53,6 +53,26 @@ fn a_cause_excuses_a_wrapper_but_neither_an_assertion_nor_a_mistake() {
 }
 
 #[test]
+fn the_clean_up_of_a_test_that_has_died_may_fail_but_not_by_an_assertion() {
+    let kind_after_reset = |test: &str, phase, types| {
+        let failure = |test: &str, phase, error| Failure {
+            test: Some(test.into()),
+            phase: Some(phase),
+            chain: vec![error],
+            ..Failure::default()
+        };
+        let failures = vec![failure("a", TestPhase::Call, reset()), failure(test, phase, error(types, ""))];
+        let run =
+            CommandRun { tests: TestReport { failures, ..TestReport::default() }, ..CommandRun::default() };
+        Reason::of(&run).expect("it has failed").error.kind
+    };
+    assert_eq!(kind_after_reset("a", TestPhase::Teardown, "InvalidRequestError"), Connection);
+    assert_eq!(kind_after_reset("a", TestPhase::Teardown, "AssertionError"), Other);
+    assert_eq!(kind_after_reset("a", TestPhase::Call, "InvalidRequestError"), Other);
+    assert_eq!(kind_after_reset("b", TestPhase::Teardown, "InvalidRequestError"), Other);
+}
+
+#[test]
 fn a_code_says_more_than_a_type() {
     let with_code =
         |code: &str| TestError { code: Some(code.into()), ..error("OperationalError Exception", "") };
@@ -71,21 +91,57 @@ fn a_code_says_more_than_a_type() {
 
 #[test]
 fn a_message_of_a_test_that_quotes_no_error_is_an_assertion() {
-    expect(&[error("", "counted 2 times after a reconnect")], Assertion);
-    expect(&[error("", "Enqueue returned {Retry: 2, Timeout: 1800}")], Assertion);
-    for unclear in [
-        "get: redis: connection pool timeout",
-        "got 504 Gateway Timeout, want 200",
-        "{Timeout: 5}: read timeout",
+    for message in [
+        "counted 2 times after a reconnect",
+        "Enqueue returned {Retry: 2, Timeout: 1800}",
+        "timed out waiting for the job",
+        "the connection was reset, and the balance is 503, not 200",
+        "Ada sees the basket of Bob",
     ] {
-        expect(&[error("", unclear)], Other);
+        expect(&[error("", message)], Assertion);
     }
-    expect(&[error("", "timed out waiting for the job")], Timeout);
-    expect(&[error("", "Ada sees the basket of Bob")], Assertion);
-    expect(&[error("", "insert: duplicate key"), error("*pq.Error", "duplicate key")], Other);
-    expect(&[error("", "insert: EOF"), error("*errors.errorString", "EOF")], Connection);
-    expect(&[error("", "Received unexpected error: driver: bad connection")], Connection);
-    expect(&[error("", "Received unexpected error: the store is down")], Other);
+}
+
+#[test]
+fn a_message_of_a_test_stands_for_the_error_that_it_quotes() {
+    let untyped = |message| error("*errors.errorString", message);
+    for (quoted, kind) in [
+        (error("*pq.Error", "duplicate key"), Other),
+        (untyped("the store is down"), Other),
+        (untyped("redis: connection pool timeout"), Other),
+        (untyped("EOF"), Other),
+        (error("", "only a text"), Other),
+        (TestError { is_from_socket: true, ..untyped("EOF") }, Connection),
+        (error("*errors.errorString driver.ErrBadConn", "driver: bad connection"), Connection),
+        (TestError { code: Some("Unavailable".into()), ..error("*status.Error", "") }, Connection),
+        (TestError { is_from_timer: true, ..error("*url.Error", "") }, Timeout),
+    ] {
+        expect(&[error("", "Received unexpected error"), quoted], kind);
+    }
+}
+
+#[test]
+fn a_plain_error_is_a_timeout_only_if_a_timer_has_caused_it() {
+    expect(&[TestError { is_from_timer: true, ..error("Error", "no such luck") }], Timeout);
+    expect(&[error("Error", "the hold timed out")], Other);
+}
+
+#[test]
+fn an_assertion_about_a_server_error_proves_nothing() {
+    for types in ["AssertionError Exception", ""] {
+        let with_status = |http_status| TestError { http_status, ..error(types, "503 != 200") };
+        expect(&[with_status(Some(503))], Other);
+        expect(&[with_status(Some(501))], Assertion);
+        expect(&[with_status(None)], Assertion);
+    }
+}
+
+#[test]
+fn the_text_completes_what_junit_xml_lacks() {
+    let of_junit = |error| kind(&Failure { source: Source::Junit, chain: vec![error], ..Failure::default() });
+    assert_eq!(of_junit(error("org.postgresql.util.PSQLException", "terminating connection")), Connection);
+    assert_eq!(of_junit(error("java.lang.AssertionError", "expected: <200> but was: <503>")), Other);
+    assert_eq!(of_junit(error("java.lang.AssertionError", "expected: <400> but was: <500>")), Assertion);
 }
 
 #[test]

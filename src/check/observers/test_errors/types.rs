@@ -23,17 +23,19 @@ const LOST_CONNECTIONS: &str = "ConnectionError EOFError IncompleteRead Incomple
                                 SocketClosedUnexpectedlyError MongoNetworkError SocketException ConnectException \
                                 EOFException ClosedChannelException SQLRecoverableException CommunicationsException \
                                 SQLTransientConnectionException SQLNonTransientConnectionException \
-                                JedisConnectionException ConnectionLossException OpError";
-/// Errnos, the codes of Node.js's drivers, SQLSTATEs, MySQL's numbers, and the statuses of HTTP and gRPC.
+                                JedisConnectionException ConnectionLossException OpError ErrBadConn";
+/// Errnos, the codes of Node.js's drivers, SQLSTATEs, the codes of MySQL, Redis and AMQP, and the statuses of HTTP and gRPC.
 const LOST_CONNECTION_CODES: &str = "ECONNRESET ECONNREFUSED ECONNABORTED EPIPE ENOTCONN UND_ERR_SOCKET CONNECTION_CLOSED \
                                      CONNECTION_ENDED CONNECTION_DESTROYED PROTOCOL_CONNECTION_LOST ER_SERVER_SHUTDOWN \
-                                     57P01 57P02 57P03 25006 1053 1290 1927 2002 2003 2006 2013 2055 502 503 504 \
-                                     UNAVAILABLE";
+                                     57P01 57P02 57P03 25006 1053 1290 1927 2002 2003 2006 2013 2055 LOADING READONLY \
+                                     320 502 503 504 UNAVAILABLE Unavailable";
+/// An errno, and a status of gRPC.
+const TIMEOUT_CODES: &str = "ETIMEDOUT DeadlineExceeded";
 const CONNECTION_SQLSTATE_CLASS: &str = "08";
 const SQLSTATE_CHARS: usize = 5;
 const MYSQL_CODE_CHARS: usize = 4;
 
-/// `None` if neither its types nor its code tell.
+/// `None` if neither its types, its code nor its origin tell.
 pub(super) fn kind(error: &TestError) -> Option<ErrorKind> {
     let code = error.code.as_deref().unwrap_or_default();
     let is_sqlstate = code.len() == SQLSTATE_CHARS && code.starts_with(|c: char| c.is_ascii_digit());
@@ -44,10 +46,12 @@ pub(super) fn kind(error: &TestError) -> Option<ErrorKind> {
         Some(ErrorKind::Assertion)
     } else if is_one_of(error, MISTAKES) || error.types.iter().any(|name| name == GO_MISTAKE) {
         Some(ErrorKind::Programming)
-    } else if is_one_of(error, TIMEOUTS) || code == "ETIMEDOUT" {
+    } else if is_one_of(error, TIMEOUTS) || is_among(code, TIMEOUT_CODES) {
         Some(ErrorKind::Timeout)
-    } else if error.is_from_socket || has_lost_code {
+    } else if error.is_from_socket || error.is_injected || has_lost_code {
         Some(ErrorKind::Connection)
+    } else if error.is_from_timer {
+        Some(ErrorKind::Timeout)
     } else if is_sqlstate || is_of_mysql {
         // The server has answered. Drivers use one type for lost connections and for deadlocks.
         Some(ErrorKind::Other)
@@ -56,15 +60,6 @@ pub(super) fn kind(error: &TestError) -> Option<ErrorKind> {
     } else {
         is_one_of(error, LOST_CONNECTIONS).then_some(ErrorKind::Connection)
     }
-}
-
-pub(super) fn is_plain_javascript(error: &TestError) -> bool {
-    error.types == ["Error"]
-}
-
-/// Whether it has no base types, like the errors of Go.
-pub(super) fn is_vague(error: &TestError) -> bool {
-    error.types.len() <= 1
 }
 
 /// JavaScript's `fetch` reports a failed connection as the cause of a `TypeError`.

@@ -1,4 +1,4 @@
-//! Guesses the kind of an error that has no telling type from its text.
+//! Guesses the kind of an error from its text. It serves only the output and JUnit XML, since a plugin reports facts.
 
 use crate::patterns::patterns;
 use elenchus_core::command_run::ErrorKind;
@@ -19,10 +19,6 @@ patterns! {
         r"|AdminShutdown|IncompleteRead|\bLOADING Redis|\bREADONLY You|in a read-only transaction|shutdown in progress"
         r"|(service|code =|status:) unavailable|no (cluster )?leader|leader changed";
     TIMEOUT = r"(?i)timeout|timed out|deadline exceeded|ETIMEDOUT";
-    /// These report a timeout. In a test's own message, the bare word may also name a setting.
-    QUOTED_TIMEOUT = r"(?i)i/o timeout|timed out|deadline exceeded|timeout (waiting|after)";
-    /// A field of a value that a test has printed.
-    TIMEOUT_FIELD = r#"(?i)timeout"?[:=] ?"?\d"#;
     /// An assertion that a call has no error, which fails with whatever error the driver returns.
     NO_ERROR = r"(?i)\b(no|unexpected|nil) err|\b(want(ed)?|expected):? (<nil>|nil)|;.*, nil$|NoError|DoesNotThrow|unwanted (exception|rejection)";
     /// An assertion that a call has a particular error.
@@ -36,32 +32,15 @@ pub(super) fn of_printed(error: &TestError, details: &[TestError], source: Sourc
     let compares =
         ASSERTION.is_match(message) || source == Source::PrintedText && COMPARISON.is_match(message);
     if !compares || PROGRAMMING.is_match(message) || NO_ERROR.is_match(message) {
-        return of_error(message);
+        let is_injected = error.is_injected && !PROGRAMMING.is_match(message);
+        return if is_injected { ErrorKind::Connection } else { of_error(message) };
     }
-    let is_about_error =
-        |it: &TestError| LOST_CONNECTION.is_match(&it.message) || OTHER_ERROR.is_match(&it.message);
+    let is_about_error = |it: &TestError| {
+        it.is_injected || LOST_CONNECTION.is_match(&it.message) || OTHER_ERROR.is_match(&it.message)
+    };
     let is_doubtful =
         is_about_error(error) || details.iter().any(is_about_error) || compares_server_error(message);
     if is_doubtful { ErrorKind::Other } else { ErrorKind::Assertion }
-}
-
-/// A message with which a test has failed itself. An assertion library may have turned an error into that text.
-pub(super) fn of_test_message(message: &str) -> ErrorKind {
-    match of_error(message) {
-        kind if NO_ERROR.is_match(message) => kind,
-        ErrorKind::Timeout if has_only_timeout_fields(message) && !compares_server_error(message) => {
-            ErrorKind::Assertion
-        }
-        ErrorKind::Timeout if !QUOTED_TIMEOUT.is_match(message) => ErrorKind::Other,
-        ErrorKind::Connection | ErrorKind::Timeout if COMPARISON.is_match(message) => ErrorKind::Other,
-        ErrorKind::Other if compares_server_error(message) => ErrorKind::Other,
-        ErrorKind::Other | ErrorKind::Programming => ErrorKind::Assertion,
-        kind => kind,
-    }
-}
-
-fn has_only_timeout_fields(message: &str) -> bool {
-    TIMEOUT.find_iter(message).count() == TIMEOUT_FIELD.find_iter(message).count()
 }
 
 /// The text of an error that is no assertion.
@@ -70,17 +49,14 @@ pub(super) fn of_error(message: &str) -> ErrorKind {
         ErrorKind::Connection
     } else if PROGRAMMING.is_match(message) {
         ErrorKind::Programming
+    } else if TIMEOUT.is_match(message) {
+        ErrorKind::Timeout
     } else {
-        of_possible_timeout(message)
+        ErrorKind::Other
     }
 }
 
-/// Only its text tells that an error without a type comes from a timer.
-pub(super) fn of_possible_timeout(message: &str) -> ErrorKind {
-    if TIMEOUT.is_match(message) { ErrorKind::Timeout } else { ErrorKind::Other }
-}
-
-/// Whether an assertion is about a status with which the application's own server may report that its database is down.
+/// Whether the text of an assertion shows an HTTP status such as 503.
 pub(super) fn compares_server_error(message: &str) -> bool {
     SERVER_ERROR.is_match(message)
 }

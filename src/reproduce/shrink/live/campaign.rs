@@ -8,8 +8,7 @@ use crate::plan::{CampaignPlan, SETTINGS, TrialSpec};
 use crate::registry::Registry;
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, old_keys, toml_text};
-use elenchus_core::fault::{Cut, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::process::NodeId;
 use elenchus_workloads::custom::{CustomSpec, Model};
 use serde_json::{Map, Value, json};
@@ -20,7 +19,7 @@ use std::time::Duration;
 /// The keys of a plan that are not those of the original, on purpose.
 const REPLACED: &str = "name again build seed server time-limit leave-running nemesis nemesis-named \
     nemesis-options nemesis-interval drawn schedule scenarios command-faults audit failover-time soft-time-limit \
-    fail-fast";
+    fail-fast steps";
 
 /// The settings that a candidate replaces, and those that have already had their effect on the plan's `cluster`.
 const REMOVED: &str = "seed test-count time-limit leave-running nemesis nemesis-interval schedule scenario \
@@ -49,21 +48,23 @@ impl Template {
         let resolved = resolved_keys(plan, out)?;
         let with =
             |keys| Template { plan: plan.clone(), keys, differences: Vec::new(), reductions: Vec::new() };
-        let edited = edited_settings(plan, directory, &resolved).map(|keys| with(keys).compared(registry));
+        let edited =
+            edited_settings(plan, directory, &resolved).map(|keys| with(keys).compared(registry, directory));
         // The plan is what ran and what the user has permitted, so it decides if the two disagree.
-        if let Some(Ok(edited)) = edited
-            && edited.differences.is_empty()
-        {
-            return Ok(edited);
+        match edited {
+            Some(Ok(edited)) if edited.differences.is_empty() => return Ok(edited),
+            // Every release with applications has stored their settings.
+            Some(edited) if plan.application.is_some() => return edited,
+            _ => {}
         }
         let mut reversed = with(old_stores::required_keys(registry, plan, resolved));
         reversed.keys.extend(old_stores::optional_keys(&comparable(plan), &reversed.planned(registry, &[])?));
         reversed.keys.extend(audit_keys(plan));
-        reversed.compared(registry)
+        reversed.compared(registry, directory)
     }
 
     /// Finds its differences, and the settings that it can do without.
-    fn compared(mut self, registry: &Registry) -> Result<Template, String> {
+    fn compared(mut self, registry: &Registry, directory: &Path) -> Result<Template, String> {
         let wanted = comparable(&self.plan);
         let planned = self.planned(registry, &[])?;
         let differs =
@@ -71,7 +72,7 @@ impl Template {
         let keys: BTreeSet<&String> =
             [&wanted, &planned].into_iter().flat_map(|it| it.as_object()).flat_map(Map::keys).collect();
         self.differences = keys.into_iter().filter(differs).cloned().collect();
-        self.reductions = Reduction::all(&self.plan, &self.keys);
+        self.reductions = Reduction::all((&self.plan, directory), &self.keys);
         let is_possible = |name: &String| self.planned(registry, std::slice::from_ref(name)).is_ok();
         let possible = Vec::from_iter(self.reductions().into_iter().filter(is_possible));
         self.reductions.retain(|reduction| possible.contains(&reduction.name));
@@ -84,8 +85,8 @@ impl Template {
     }
 
     fn planned(&self, registry: &Registry, dropped: &[String]) -> Result<Value, String> {
-        let campaign = Campaign::parse(&self.written(&Candidate::new(1_000, []).without(dropped), |_| {}))
-            .map_err(|e| e.to_string());
+        let candidate = Candidate::new(1_000, []).at_calls(self.plan.call_faults()).without(dropped);
+        let campaign = Campaign::parse(&self.written(&candidate, |_| {})).map_err(|e| e.to_string());
         let plan =
             campaign.and_then(|it| CampaignPlan::of(registry, &it, 0, None).map_err(|e| e.to_string()));
         plan.map(|plan| comparable(&plan.trials[0]))
@@ -108,12 +109,16 @@ impl Template {
             }
         }
         let nemesis = if nemesis == json!({ "faults": "none" }) { json!("none") } else { nemesis };
-        let own =
-            [("time-limit".to_owned(), json!(span(candidate.limit_ms))), ("nemesis".to_owned(), nemesis)];
         let mut reduced = self.keys.clone();
         let dropped = self.reductions.iter().filter(|reduction| candidate.dropped.contains(&reduction.name));
         dropped.for_each(|reduction| reduction.apply(&mut reduced));
-        reduced.extend(own);
+        match reduced.iter_mut().find(|(key, _)| key == "application") {
+            Some((_, application)) if self.plan.has_call_faults() => {
+                application["call-faults"] = json!(candidate.call_faults);
+            }
+            _ => reduced.push(("time-limit".to_owned(), json!(span(candidate.limit_ms)))),
+        }
+        reduced.push(("nemesis".to_owned(), nemesis));
         reduced.iter_mut().for_each(|(_, value)| change(value));
         let (tables, keys): (Vec<_>, Vec<_>) =
             reduced.iter().map(|(key, value)| (key, value)).partition(|(_, value)| value.is_object());
@@ -161,7 +166,11 @@ fn audit_keys(plan: &TrialSpec) -> Vec<(String, Value)> {
     let restart = if audit.restart.is_empty() { json!(["none"]) } else { json!(audit.restart) };
     let keys = [
         ("audit", json!(true), audit.strict),
-        ("final-restart", restart, plan.requires_audit() || !audit.restart.is_empty()),
+        (
+            "final-restart",
+            restart,
+            plan.application.is_none() && plan.requires_audit() || !audit.restart.is_empty(),
+        ),
         ("accept", json!(plan.accept), !plan.accept.is_empty()),
     ];
     keys.into_iter().filter(|(.., is_needed)| *is_needed).map(|(key, value, _)| (key.into(), value)).collect()
@@ -189,7 +198,8 @@ fn resolved_keys(plan: &TrialSpec, out: &Path) -> Result<Map<String, Value>, Str
     let keys = [
         ("name", json!(name)),
         ("campaign-directory", json!(directory(plan, &cluster)?)),
-        ("workload", workload.unwrap_or_else(|| json!(plan.workload))),
+        ("workload", workload.unwrap_or_else(|| json!(plan.application.is_none().then_some(&plan.workload)))),
+        ("application", json!(plan.application)),
         ("requires", json!(plan.requires)),
         ("log-pattern", plan.log_patterns.iter().map(|pattern| json!({ "pattern": pattern })).collect()),
         ("checker", checkers.collect()),
@@ -200,7 +210,7 @@ fn resolved_keys(plan: &TrialSpec, out: &Path) -> Result<Map<String, Value>, Str
 
 /// The directory of the original campaign, if the trial may use files in it.
 fn directory<'p>(plan: &'p TrialSpec, cluster: &Value) -> Result<Option<&'p Path>, String> {
-    let text = json!([cluster, plan.command_faults]).to_string();
+    let text = json!([cluster, plan.command_faults, plan.application]).to_string();
     let has_paths =
         ["{campaign}", "\"upload\":", "\"control\":", "\"ssh\":"].iter().any(|it| text.contains(it));
     let of_cluster = plan.cluster.as_ref().filter(|_| has_paths).map(|cluster| Path::new(&cluster.campaign));
@@ -248,7 +258,7 @@ fn contains_null(value: &Value) -> bool {
 }
 
 /// A fault as users write it.
-fn short_form(fault: &FaultSpec, nodes: &[NodeId]) -> Value {
+fn short_form(fault: &Fault, nodes: &[NodeId]) -> Value {
     let mut long = json!(fault);
     let mut body =
         long.as_object_mut().and_then(|it| it.values_mut().next()).map(Value::take).unwrap_or_default();

@@ -1,10 +1,12 @@
 //! A fault schedule with its time limit, and smaller versions of it.
 
 use super::milder;
+use elenchus_core::call_fault::CallFault;
+use elenchus_core::code_span::code;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::TimedFault;
 use std::collections::BTreeSet;
-use std::fmt;
+use std::{fmt, slice};
 
 /// Starting the cluster takes about this long, so shorter trials save little and reproduce less often.
 const LIMIT_MS_MIN: u64 = 5_000;
@@ -17,6 +19,8 @@ pub(crate) struct Candidate {
     pub limit_ms: u64,
     /// Those nearest to the anomaly come first. All end within the limit.
     pub faults: Vec<TimedFault>,
+    /// Those of an application's trial that has no others. It ends with its command, so its limit is zero.
+    pub call_faults: Vec<CallFault>,
     /// The names of the trial's settings that it does without.
     pub dropped: Vec<String>,
 }
@@ -30,12 +34,24 @@ impl Candidate {
             fault.lasts_ms = rounded(fault.lasts_ms).max(STEP_MS).min(limit_ms.checked_sub(fault.at_ms)?);
             (fault.lasts_ms > 0).then_some(fault)
         };
-        Candidate { limit_ms, faults: faults.into_iter().filter_map(fit).collect(), dropped: Vec::new() }
+        let faults = faults.into_iter().filter_map(fit).collect();
+        Candidate { limit_ms, faults, call_faults: Vec::new(), dropped: Vec::new() }
+    }
+
+    /// The same trial with other faults at its calls.
+    pub fn at_calls(&self, faults: &[CallFault]) -> Candidate {
+        Candidate { call_faults: faults.to_vec(), ..self.clone() }
+    }
+
+    /// The name of each of its faults, with a number that orders them in time.
+    pub fn fault_names(&self) -> Vec<(&str, u64)> {
+        let scheduled = self.faults.iter().map(|timed| (timed.fault.name(), timed.at_ms));
+        scheduled.chain(self.call_faults.iter().map(|fault| fault.action.name()).zip(0..)).collect()
     }
 
     /// The same settings with another length and other faults.
     fn changed(&self, limit_ms: u64, faults: impl IntoIterator<Item = TimedFault>) -> Candidate {
-        Candidate::new(limit_ms, faults).without(&self.dropped)
+        Candidate::new(limit_ms, faults).at_calls(&self.call_faults).without(&self.dropped)
     }
 
     /// The same trial without these settings.
@@ -46,16 +62,17 @@ impl Candidate {
     /// The kinds of its faults, each once.
     pub fn kinds(&self) -> Vec<String> {
         let mut known = BTreeSet::new();
-        let names = self.faults.iter().map(|timed| timed.fault.name());
+        let names = self.fault_names().into_iter().map(|(name, _)| name);
         names.filter(|name| known.insert(*name)).map(str::to_owned).collect()
     }
 
     /// The trials that show whether its faults are needed: of two faults, each lacks one, and otherwise it has none.
     pub fn controls(&self) -> Vec<Candidate> {
-        match &self.faults[..] {
-            [] => Vec::new(),
-            [one, other] => [other, one].map(|kept| self.with(std::slice::from_ref(kept))).into(),
-            _ => vec![self.with(&[])],
+        match (&self.faults[..], &self.call_faults[..]) {
+            ([], []) => Vec::new(),
+            ([one, other], _) => [other, one].map(|kept| self.with(slice::from_ref(kept))).into(),
+            (_, [one, other]) => [other, one].map(|kept| self.at_calls(slice::from_ref(kept))).into(),
+            _ => vec![self.with(&[]).at_calls(&[])],
         }
     }
 
@@ -121,13 +138,16 @@ impl fmt::Display for Candidate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
         let named = |it: &TimedFault| format!("{} for {}", it.fault.name(), seconds(it.lasts_ms));
-        match &self.faults[..] {
+        let at_call = |it: &CallFault| format!("{} at {}", it.action.name(), code(&it.call));
+        match &Vec::from_iter(self.faults.iter().map(named).chain(self.call_faults.iter().map(at_call)))[..] {
             [] => write!(f, "no faults"),
-            [one] => write!(f, "1 fault ({})", named(one)),
-            [one, other] => write!(f, "2 faults ({}, {})", named(one), named(other)),
+            [one] => write!(f, "1 fault ({one})"),
+            [one, other] => write!(f, "2 faults ({one}, {other})"),
             many => write!(f, "{} faults", many.len()),
         }?;
-        write!(f, " in {}", seconds(self.limit_ms))?;
+        if self.limit_ms > 0 {
+            write!(f, " in {}", seconds(self.limit_ms))?;
+        }
         if self.dropped.is_empty() { Ok(()) } else { write!(f, ", without {}", self.dropped.join(", ")) }
     }
 }
@@ -135,13 +155,12 @@ impl fmt::Display for Candidate {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use elenchus_core::fault::Target;
-    use elenchus_core::fault_spec::FaultSpec;
+    use elenchus_core::fault::{Fault, Target};
 
     /// A candidate of command faults: name, start and duration, in seconds.
     pub fn candidate(limit: u64, faults: &[(&str, u64, u64)]) -> Candidate {
         let fault = |(name, at, lasts): &(&str, u64, u64)| {
-            TimedFault::new(at * 1000, lasts * 1000, FaultSpec::command(name, Target::Primaries))
+            TimedFault::new(at * 1000, lasts * 1000, Fault::command(name, Target::Primaries))
         };
         Candidate::new(limit * 1000, faults.iter().map(fault))
     }

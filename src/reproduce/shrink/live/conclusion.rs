@@ -147,24 +147,23 @@ fn headline(cause: &Cause, active: &[String], has_restart: bool) -> String {
 fn counts_of(best: &Candidate, cause: &Cause) -> String {
     let count = |rate: &Rate| format!("{} of {}", rate.reproduced, rate.runs);
     let reduced = count(&cause.reduced);
-    let faults = match &best.faults[..] {
+    let names = best.fault_names();
+    let faults = match &names[..] {
         [] => return format!("It occurred in {reduced} runs without any fault."),
-        [one] => format!("one `{}`", one.fault.name()),
+        [(one, _)] => format!("one `{one}`"),
         many => format!("{} faults", many.len()),
     };
-    let controls = match (&best.faults[..], &cause.controls[..]) {
+    let controls = match (&names[..], &cause.controls[..]) {
         (_, [first, ..]) if first.runs == 0 => String::new(),
         ([_], [control]) => format!("; without it, in {}", count(control)),
         (_, [control]) => format!("; without them, in {}", count(control)),
-        ([one, other], [without_one, without_other]) => {
-            let order = if one.at_ms <= other.at_ms { ["earlier", "later"] } else { ["later", "earlier"] };
+        ([(one, one_at), (other, other_at)], [without_one, without_other]) => {
+            let order = if one_at <= other_at { ["earlier", "later"] } else { ["later", "earlier"] };
             format!(
-                "; without the {} (`{}`), in {}; without the {} (`{}`), in {}",
+                "; without the {} (`{one}`), in {}; without the {} (`{other}`), in {}",
                 order[0],
-                one.fault.name(),
                 count(without_one),
                 order[1],
-                other.fault.name(),
                 count(without_other)
             )
         }
@@ -219,6 +218,7 @@ fn add_example(cause: &mut Cause, investigation: &Investigation, best: &Candidat
         format!("In one run, `{}` did this: {}.", row.fault, escape::shorten(&row.proof, 2 * LOG_CHARS_MAX))
     };
     cause.sentences.extend(aimed.take(2).map(place));
+    cause.sentences.extend(best.call_faults.iter().map(|fault| format!("In each run, {fault}.")));
     let points = best.faults.iter().filter(|timed| timed.fault.name() == CRASH_POINT).take(2);
     cause.sentences.extend(points.map(|timed| format!("The crash point: {}.", describe(&timed.fault))));
 
@@ -260,7 +260,8 @@ fn telling_lines(investigation: &Investigation, best: &Candidate, example: &Path
     if failing.len() < COMPARED_MIN || passing.len() < COMPARED_MIN {
         return Vec::new();
     }
-    let mut lines = log_kinds::of(example, &investigation.original.plan.instances()).unwrap_or_default();
+    let mut lines =
+        log_kinds::of(example, &investigation.original.plan.instances_and_workers()).unwrap_or_default();
     lines.retain(|kind, _| {
         failing.iter().all(|run| run.contains(kind)) && !passing.iter().any(|run| run.contains(kind))
     });

@@ -1,27 +1,24 @@
-//! One run of a candidate, which any thread can carry out.
+//! One run of a candidate: its plan, and what its trial has shown.
 
 use super::candidate::Candidate;
 use super::original::Original;
 use super::runs::Outcome;
 use crate::check::checks::audit::down_nodes;
-use crate::check::judge::Judge;
 use crate::check::log_kinds::{self, Kind};
 use crate::check::signature;
 use crate::check::verdicts::Verdicts;
-use crate::files::lock::Running;
 use crate::files::{self, TrialRecord, file};
-use crate::plan;
+use crate::plan::TrialSpec;
 use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
 use crate::run::commands::{Outstanding, UndoJournal};
-use crate::run::sharing::Watch;
 use crate::settings::Campaign;
 use crate::settings::selection::Selection;
 use crate::store::remove::{Part, remove};
 use elenchus_core::verdict::{Validity, Verdict};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, io};
 
 /// Which run of which candidate it is.
@@ -37,7 +34,7 @@ pub(crate) struct Experiment {
     pub(super) purpose: Purpose,
     /// Its number, from 1.
     pub(super) run: usize,
-    pub(super) directory: PathBuf,
+    pub directory: PathBuf,
     /// The campaign file.
     pub(super) text: String,
 }
@@ -69,29 +66,8 @@ pub(crate) struct Finished {
 }
 
 impl Experiment {
-    /// Runs the campaign file with a new seed, and checks the trial. Only measured reproductions keep their directories.
-    pub fn run(self, registry: &Registry, judge: &mut Judge, watch: &mut Watch) -> Finished {
-        let began = Instant::now();
-        let checked = self.trial(registry, judge, watch);
-        let ending = match (check_healed(&self.directory), checked) {
-            (Err(why), _) => Ending::NotHealed(why),
-            (_, Err(why)) => Ending::Broken(why),
-            (_, Ok(verdicts)) => {
-                let observation = self.observe(&verdicts.verdicts);
-                // Failing to remove files or to write a report does not change the outcome.
-                if self.purpose.is_measurement && self.may_reproduce(&verdicts.verdicts) {
-                    let _ = judge.report(&self.directory);
-                    let _ = remove(&self.directory, Part::Data);
-                } else {
-                    let _ = remove(&self.directory, Part::Whole);
-                }
-                Ending::Observed(observation)
-            }
-        };
-        Finished { experiment: self, ending, took: began.elapsed() }
-    }
-
-    fn trial(&self, registry: &Registry, judge: &mut Judge, watch: &mut Watch) -> Result<Verdicts, String> {
+    /// Writes the campaign file into its directory, and plans that with a new seed.
+    pub fn plan(&self, registry: &Registry) -> Result<TrialSpec, String> {
         let directory = &self.directory;
         let path = directory.join(file::CAMPAIGN);
         let unwritable = |error: io::Error| format!("cannot write to {}: {error}", directory.display());
@@ -103,17 +79,39 @@ impl Experiment {
         let flags = Campaign { fail_fast, ..Campaign::default() };
         let setup = Setup::new(registry, Some(&path), (&flags, &Selection::default()), Reach::Hosts)?;
         let seed = self.original.plan.seed.stream("shrink").nth(self.run as u64).0 % 1_000_000;
-        let plan = setup.runnable_plan(seed)?.trials.remove(0);
-        plan::store_plan(&plan, directory).map_err(unwritable)?;
-        let _running = Running::hold(directory);
-        judge.begin(directory, &plan);
-        let failure = watch.carry_out(registry, &plan, directory, true).err();
-        // The plan has checker programs only if the user has allowed them.
-        match (judge.trial(directory, true), failure) {
+        Ok(setup.runnable_plan(seed)?.trials.remove(0))
+    }
+
+    /// Whether a run with these verdicts keeps its directory, as only a measured reproduction does.
+    pub fn is_example(&self, verdicts: &Verdicts) -> bool {
+        self.purpose.is_measurement && self.may_reproduce(&verdicts.verdicts)
+    }
+
+    /// Reads what its trial has shown. After a `failure`, only a reproduction counts.
+    pub fn finish(
+        self,
+        verdicts: Result<Verdicts, String>,
+        failure: Option<String>,
+        took: Duration,
+    ) -> Finished {
+        let verdicts = match (verdicts, failure) {
             (Ok(verdicts), _) if self.may_reproduce(&verdicts.verdicts) => Ok(verdicts),
             (_, Some(why)) => Err(why),
             (checked, None) => checked,
-        }
+        };
+        let ending = match (check_healed(&self.directory), verdicts) {
+            (Err(why), _) => Ending::NotHealed(why),
+            (_, Err(why)) => Ending::Broken(why),
+            (_, Ok(verdicts)) => {
+                let observation = self.observe(&verdicts.verdicts);
+                if !self.is_example(&verdicts) {
+                    // Failing to remove it does not change the outcome.
+                    let _ = remove(&self.directory, Part::Whole);
+                }
+                Ending::Observed(observation)
+            }
+        };
+        Finished { experiment: self, ending, took }
     }
 
     fn may_reproduce(&self, verdicts: &[Verdict]) -> bool {
@@ -131,7 +129,7 @@ impl Experiment {
             Some(_) => Outcome::Unknown,
             None => Outcome::NotReproduced,
         };
-        let kinds = log_kinds::of(&self.directory, &self.original.plan.instances());
+        let kinds = log_kinds::of(&self.directory, &self.original.plan.instances_and_workers());
         let record = files::read_json::<TrialRecord>(&self.directory.join(file::TRIAL));
         Observation {
             outcome,

@@ -148,7 +148,7 @@ impl Investigation {
         }
         // The search has left time for these runs. If they take longer than estimated, the last ones may overrun.
         let purpose = self.first_missing(self.measurements(&found).into_iter())?;
-        (Duration::from_millis(purpose.candidate.limit_ms) <= self.time_left()).then_some(purpose)
+        (Duration::from_millis(purpose.candidate.limit_ms) < self.time_left()).then_some(purpose)
     }
 
     /// The runs of the result, in turn with those of its controls unless it never shows the violation.
@@ -260,7 +260,7 @@ impl Investigation {
             outcome,
             overhead_ms: (took.as_millis() as u64).saturating_sub(purpose.candidate.limit_ms),
             violation: self.original.to_string(),
-            faults: purpose.candidate.faults.len(),
+            faults: purpose.candidate.fault_names().len(),
             signatures,
             is_node_down,
             has_ended_early,

@@ -1,20 +1,19 @@
 //! Finds the plain restart that a fault includes. If that is enough for a violation, the cause must not name the rest.
 
-use elenchus_core::fault::{Fault, Target};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{Fault, FaultAction, Target};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::upgrade;
 
 /// A `stop` for an upgrade, and a `kill` for a fault of the power or the disk that a node must survive with its data.
 /// `None` for any other fault. The cluster has these `nodes`.
-pub(super) fn of(fault: &FaultSpec, nodes: &[NodeId]) -> Option<FaultSpec> {
+pub(super) fn of(fault: &Fault, nodes: &[NodeId]) -> Option<Fault> {
     let name = fault.name();
     let targets: &Target = fault.nodes()?;
     let mut milder = if name == upgrade::NAME {
         upgrade::restarts(fault, nodes)?
     } else if Trait::NeedsDisk.is_of(name) && Trait::KeepsData.is_of(name) {
-        Fault::Kill { nodes: targets.clone() }.into()
+        FaultAction::Kill { nodes: targets.clone() }.into()
     } else {
         return None;
     };
@@ -28,7 +27,7 @@ mod tests {
     use crate::settings::Campaign;
     use std::time::Duration;
 
-    fn fault(text: &str) -> FaultSpec {
+    fn fault(text: &str) -> Fault {
         let campaign = Campaign::parse(&format!("[[schedule]]\nat = '1s'\nfault.{text}")).unwrap();
         campaign.schedule[0].to_timed_fault(&NodeId::numbered(3), &[], Duration::from_secs(9)).unwrap().fault
     }

@@ -101,6 +101,11 @@ pub(crate) fn conclude(investigation: &Investigation) -> Result<Shrunk, String> 
     Ok(Shrunk { candidate: found.best, file, measured, cause })
 }
 
+/// The server's program, if `--binary` can take its place. In a container, the image decides.
+fn replaceable_program(plan: &TrialSpec) -> Option<&String> {
+    if plan.testbed().is_in_docker() { None } else { plan.server.as_ref()?.binary.as_ref() }
+}
+
 /// The campaign file of the best candidate.
 fn result(investigation: &Investigation, best: &Candidate, measured: &Tally) -> String {
     let original = &investigation.original;
@@ -115,6 +120,7 @@ fn result(investigation: &Investigation, best: &Candidate, measured: &Tally) -> 
             "runs": measured.runs,
             "finding": original.leading_signature,
             "checksum": checksum(&campaign),
+            "program": replaceable_program(&original.plan).map(|path| [path]),
         }});
         about = toml_text::table("", keys.as_object().into_iter().flatten());
     }

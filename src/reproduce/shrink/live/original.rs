@@ -3,24 +3,23 @@
 use super::candidate::Candidate;
 use super::reached_points;
 use crate::check::checks::audit;
-use crate::check::judge;
+use crate::check::observers::faults::requested;
 use crate::check::report::cause::client_doubts;
-use crate::check::signature;
 use crate::check::symptom::{self, WrongData};
 use crate::check::verdicts::Verdicts;
+use crate::check::{judge, signature};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::plan::script::ViolationKind;
 use crate::reproduce::shrink::from_trial;
-use elenchus_core::fault::{Cut, Link, Shape, Target};
-use elenchus_core::fault_log;
-use elenchus_core::fault_spec::FaultSpec;
-use elenchus_core::figure;
+use elenchus_core::command_run::{CommandRun, Phase};
+use elenchus_core::fault::{Cut, Fault, Link, Shape, Target};
 use elenchus_core::history::History;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_core::{fault_log, figure};
 use elenchus_nemeses::TimedFault;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -61,8 +60,9 @@ impl Original {
                 .map_err(|e| e.to_string())?;
         }
         let (violation, signature) = from_trial::violation(&verdicts, keep)?;
-        let limit_ms = plan.time_limit.0.as_millis() as u64;
-        let millis = |time| offset_ms(&history, time);
+        let limit_ms = if plan.has_call_faults() { 0 } else { plan.time_limit.0.as_millis() as u64 };
+        let start = schedule_start(&history);
+        let millis = |time: Time| time.since(start).as_millis() as u64;
 
         let verdict = verdicts.verdicts.iter().find(|verdict| verdict.checker == violation.checker);
         let anomalies = verdict.iter().flat_map(|verdict| &verdict.anomalies);
@@ -77,7 +77,7 @@ impl Original {
         let operations = first.iter().flat_map(|(_, anomaly)| &anomaly.operations);
         let times = operations.map(|it| millis(it.ended.unwrap_or(it.called))).filter(|ms| *ms < limit_ms);
         let times: Vec<u64> = times.collect();
-        let mut faults = injected(&plan, &history);
+        let mut faults = injected(&plan, &history, start);
         faults.sort_by_key(|fault| {
             let distance = |ms: &u64| {
                 let after_end = ms.saturating_sub(fault.at_ms + fault.lasts_ms);
@@ -97,7 +97,7 @@ impl Original {
             leading_signature,
             wrong_data: None,
             doubts: client_doubts(&Vec::from_iter(verdict.cloned())),
-            whole: Candidate::new(limit_ms, faults),
+            whole: Candidate::new(limit_ms, faults).at_calls(plan.call_faults()),
             plan,
             violation,
             keeps_class,
@@ -175,21 +175,22 @@ impl fmt::Display for Original {
     }
 }
 
-/// A time of the history as in a schedule. The history's clock already runs while the cluster starts and its client is
-/// probed, which can leave notes.
-fn offset_ms(history: &History, time: Time) -> u64 {
-    let start = history.invocations().next().map_or(Time::ZERO, |call| history.time(call));
-    time.since(start).as_millis() as u64
+/// The time of the history from which a schedule counts. Its clock already runs while the cluster starts and its client
+/// is probed, and while an application's command runs without faults.
+fn schedule_start(history: &History) -> Time {
+    let last_before = CommandRun::all(history).into_iter().rfind(|(run, _)| run.phase == Phase::Before);
+    let first_operation = || history.invocations().next().map_or(Time::ZERO, |call| history.time(call));
+    last_before.map_or_else(first_operation, |(_, end)| end)
 }
 
 /// The faults that took effect. The history has those of scenarios too, which no plan lists.
-fn injected(plan: &TrialSpec, history: &History) -> Vec<TimedFault> {
+fn injected(plan: &TrialSpec, history: &History, start: Time) -> Vec<TimedFault> {
     let notes = fault_log::notes(history);
     let timed = |span: &fault_log::Span| {
         span.proof_injected.as_ref()?;
         let (index, at) = span.inject?;
         let (_, from) = span.from()?;
-        let fault = span.spec(history)?;
+        let fault = span.target.clone()?;
         // The user who names a node in a schedule means that node.
         let is_written = plan.schedule.iter().any(|written| written.fault == fault);
         let mut faults = reached_points::pinned(fault, &reached_points::of(span, &notes));
@@ -203,14 +204,22 @@ fn injected(plan: &TrialSpec, history: &History) -> Vec<TimedFault> {
         }
         let until = span.heal.map_or(history.latest_time(), |(_, time)| time);
         let lasts_ms = until.since(from).as_millis() as u64;
-        Some(faults.into_iter().map(move |fault| TimedFault::new(offset_ms(history, at), lasts_ms, fault)))
+        let at_ms = at.since(start).as_millis() as u64;
+        Some(faults.into_iter().map(move |fault| TimedFault::new(at_ms, lasts_ms, fault)))
     };
-    fault_log::spans(history).iter().filter_map(timed).flatten().collect()
+    // The command requests these in every run.
+    let requested = requested(history);
+    fault_log::spans(history)
+        .iter()
+        .filter(|span| !requested.contains(&span.id))
+        .filter_map(timed)
+        .flatten()
+        .collect()
 }
 
 /// Makes a fault that names the leader follow the leadership, since another run elects another node.
 /// Scenarios record their leader by name, and a random target may have been the leader by chance.
-fn aim_at_leader(fault: &mut FaultSpec, leader: &NodeId, nodes: &[NodeId]) {
+fn aim_at_leader(fault: &mut Fault, leader: &NodeId, nodes: &[NodeId]) {
     let roles = Vec::from_iter(leader.role().map(str::to_owned));
     if !fault.roles.is_empty() && !roles.iter().all(|role| fault.roles.contains(role)) {
         return;
@@ -253,7 +262,7 @@ mod tests {
     use crate::settings::Campaign;
     use std::time::Duration;
 
-    fn fault(text: &str) -> FaultSpec {
+    fn fault(text: &str) -> Fault {
         let campaign = Campaign::parse(&format!("[[schedule]]\nat = '1s'\nfault = {{ {text} }}")).unwrap();
         let (nodes, instances) = (NodeId::numbered(5), [NodeId::new("n2/pd")]);
         campaign.schedule[0].to_timed_fault(&nodes, &instances, Duration::from_secs(9)).unwrap().fault
@@ -274,7 +283,7 @@ mod tests {
             extra: Vec::new(),
         };
         let events = [event(100, Process::NEMESIS, Kind::Info), event(3_000, Process(0), Kind::Invoke)];
-        assert_eq!(offset_ms(&History::seal(events).unwrap(), Duration::from_secs(4).into()), 1_000);
+        assert_eq!(schedule_start(&History::seal(events).unwrap()), Duration::from_secs(3).into());
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! Aims a crash point at the point that it has reached, which another run would otherwise choose anew.
 
-use elenchus_core::crash_point::{CRASH_POINT, CrashPoint, PointName};
-use elenchus_core::fault::Target;
+use elenchus_core::crash_point::{CrashPoint, PointName};
+use elenchus_core::fault::{Fault, FaultAction, Target};
 use elenchus_core::fault_log::{Noted, Span};
-use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_host::machines::check_pattern;
@@ -17,7 +16,7 @@ pub(super) fn of<'n>(span: &Span, notes: &'n [Noted]) -> Vec<(&'n str, &'n str)>
 }
 
 /// One fault for each point that an instance has `reached`. Any other fault, and one that has reached none, stays as it is.
-pub(super) fn pinned(fault: FaultSpec, reached: &[(&str, &str)]) -> Vec<FaultSpec> {
+pub(super) fn pinned(fault: Fault, reached: &[(&str, &str)]) -> Vec<Fault> {
     let Some(mode) = fault.mode::<CrashPoint>() else { return vec![fault] };
     let mut instances: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for (instance, point) in reached {
@@ -32,11 +31,11 @@ pub(super) fn pinned(fault: FaultSpec, reached: &[(&str, &str)]) -> Vec<FaultSpe
         let mut mode = CrashPoint::anywhere(mode.action);
         *(if is_after { &mut mode.after } else { &mut mode.before }) = Some(operation);
         nodes.sort();
-        let mut pinned = FaultSpec::other(CRASH_POINT, Target::Nodes(nodes), mode);
+        let mut pinned = Fault::from(FaultAction::CrashPoint { nodes: Target::Nodes(nodes), mode });
         pinned.files = Some(path.into());
         Some(pinned)
     };
-    match instances.into_iter().map(pin).collect::<Option<Vec<FaultSpec>>>() {
+    match instances.into_iter().map(pin).collect::<Option<Vec<Fault>>>() {
         Some(faults) if !faults.is_empty() => faults,
         _ => vec![fault],
     }
@@ -50,8 +49,8 @@ mod tests {
 
     #[test]
     fn each_reached_point_becomes_a_fault_of_its_own() {
-        let mode = CrashPoint { within_ms: 900, ..CrashPoint::anywhere(Action::Kill) };
-        let fault = FaultSpec::other(CRASH_POINT, Target::Nodes(NodeId::numbered(4)), mode);
+        let mode = CrashPoint { within_ms: Some(900), ..CrashPoint::anywhere(Action::Kill) };
+        let fault = Fault::from(FaultAction::CrashPoint { nodes: Target::Nodes(NodeId::numbered(4)), mode });
         let reached = [("n3", "after create log.*"), ("n2", "before sync db"), ("n1", "after create log.*")];
         let faults = Vec::from_iter(pinned(fault.clone(), &reached).iter().map(describe));
         assert_eq!(faults, ["n1, n3, kill after create (log.*)", "n2, kill before sync (db)"]);

@@ -1,9 +1,14 @@
 //! The settings of a trial that its violation may not need.
 
+use crate::files::{self, file};
 use crate::plan::TrialSpec;
+use crate::settings::application::Application;
 use crate::settings::{Setting, toml_text};
+use elenchus_core::command_run::CommandRun;
+use elenchus_core::test_report::Source;
 use elenchus_host::local::disk::undone::STRICT_DISK;
 use serde_json::{Value, json};
+use std::path::Path;
 
 pub(super) const STRICT_DISK_NAME: &str = "the strict disk";
 pub(super) const FINAL_RESTART_NAME: &str = "the audit's final restart";
@@ -19,8 +24,8 @@ pub(super) struct Reduction {
 }
 
 impl Reduction {
-    /// Those for the trial with this plan, whose campaign has these keys. Some may not be possible.
-    pub fn all(plan: &TrialSpec, keys: &[(String, Value)]) -> Vec<Reduction> {
+    /// Those for the trial with this plan and directory, whose campaign has these keys. Some may not be possible.
+    pub fn all((plan, directory): (&TrialSpec, &Path), keys: &[(String, Value)]) -> Vec<Reduction> {
         let value = |key: &str| keys.iter().find(|(own, _)| own == key).map(|(_, value)| value);
         let mut all = Vec::from_iter(set_by_flags(plan).filter_map(|set| of_server(&set, value("cluster")?)));
         let mut add =
@@ -41,6 +46,12 @@ impl Reduction {
         if value("key-count").and_then(Value::as_u64) > Some(1) {
             add("more than one key at a time".into(), "key-count", json!(1));
         }
+        if let Some(application) = &plan.application
+            && let Some(test) = one_failed_test(directory)
+        {
+            let alone = Application { tests: vec![test], tests_min: None, ..application.clone() };
+            add("the other tests".into(), "application", json!(alone));
+        }
         all
     }
 
@@ -53,6 +64,17 @@ impl Reduction {
             *rest.iter().fold(value, |table, key| &mut table[key]) = self.value.clone();
         }
     }
+}
+
+/// The first of several tests that has failed in a trial, if its runner can select it.
+fn one_failed_test(directory: &Path) -> Option<String> {
+    let history = files::read_history(&directory.join(file::HISTORY)).ok()?.history;
+    let runs = CommandRun::all(&history);
+    if runs.iter().all(|(run, _)| run.tests.ran < 2) {
+        return None;
+    }
+    let mut failures = runs.into_iter().flat_map(|(run, _)| run.tests.failures);
+    failures.find(|failure| failure.source == Source::Runner)?.test
 }
 
 /// The values of `--set`, which is also how a hunt gives a trial its server settings.

@@ -101,6 +101,9 @@ struct Search<'r, 'a> {
 
 impl Search<'_, '_> {
     fn all_passes(&mut self, whole: &Candidate, seen_ms: u64, settings: &[String], goal: Goal) -> Option<()> {
+        if !whole.call_faults.is_empty() {
+            return self.reduce_call_faults(whole, settings);
+        }
         // Most violations are reliable once their faults are there, so the first pass trusts single runs. If its
         // result was luck, the second pass is stricter. It reuses the runs of the first.
         for rule in [ONCE, MOSTLY] {
@@ -116,6 +119,19 @@ impl Search<'_, '_> {
                 }
                 break;
             }
+        }
+        Some(())
+    }
+
+    /// Tries no faults, each alone, and all. They have no times to shorten.
+    fn reduce_call_faults(&mut self, whole: &Candidate, settings: &[String]) -> Option<()> {
+        let alone = whole.call_faults.chunks(1).map(|one| whole.at_calls(one));
+        let mut candidates =
+            Vec::from_iter([whole.at_calls(&[])].into_iter().chain(alone).chain([whole.clone()]));
+        candidates.dedup();
+        let is_accepted = self.accepts_first(&candidates, ONCE)? < candidates.len();
+        if is_accepted && self.accepts(self.found.best.clone(), RELIABLY)? {
+            self.drop_settings(settings)?;
         }
         Some(())
     }
@@ -318,8 +334,7 @@ fn subsets(faults: &[TimedFault]) -> Vec<Vec<TimedFault>> {
 mod tests {
     use super::super::candidate::tests::candidate;
     use super::*;
-    use elenchus_core::fault::Target;
-    use elenchus_core::fault_spec::FaultSpec;
+    use elenchus_core::fault::{Fault, FaultAction, Target};
 
     /// Nearest to the anomaly at 41 s first.
     fn whole() -> Candidate {
@@ -395,7 +410,11 @@ mod tests {
 
     #[test]
     fn an_upgrade_is_the_cause_only_if_a_plain_restart_is_not_enough() {
-        let upgrade = FaultSpec::other("upgrade", Target::Nodes(NodeId::numbered(1)), "rolling");
+        let nodes = Target::Nodes(NodeId::numbered(1));
+        let upgrade = Fault::from(FaultAction::Upgrade {
+            nodes,
+            mode: Some(elenchus_core::fault::UpgradeMode::Rolling),
+        });
         let whole = Candidate::new(60_000, [TimedFault::new(38_000, 2_000, upgrade)]);
         let kinds = |shows_after_stop: fn(usize) -> bool| {
             let mut shows = |it: &Candidate, nth| {
@@ -425,6 +444,21 @@ mod tests {
         let found = reduced(|it, _| lasts(it, "a") >= 3_000 && lasts(it, "d") > 0);
         assert_eq!(found.best, candidate(8, &[("a", 3, 4), ("d", 1, 1)]));
         assert!(found.has_reproduced && found.is_complete);
+    }
+
+    #[test]
+    fn only_the_needed_call_faults_stay() {
+        use elenchus_core::call_fault::{Action, CallFault};
+        let faults =
+            [Action::Restart, Action::LoseReply].map(|action| CallFault::at(action, "command", "INCR n"));
+        let whole = Candidate::new(0, []).at_calls(&faults);
+        let settings = ["the other tests".to_owned()];
+        for needed in [&faults[1..], &faults[..]] {
+            let mut shows = |it: &Candidate, _| needed.iter().all(|fault| it.call_faults.contains(fault));
+            let (found, _) = searched_in(&whole, &settings, (4, 1_000), &mut shows);
+            assert_eq!(found.best, whole.at_calls(needed).without(&settings));
+            assert_eq!(found.best.controls().len(), needed.len());
+        }
     }
 
     #[test]

@@ -12,9 +12,11 @@ use std::process::{Command, Stdio};
 pub(super) const NO_CACHE: &str = "-count=1";
 
 /// Each file of the plugin, and the package that it joins.
-const ADDITIONS: [(&str, &str); 4] = [
+const ADDITIONS: [(&str, &str); 6] = [
+    ("causes.go", "internal/nettrace"),
     ("events.go", "internal/nettrace"),
     ("failures.go", "internal/nettrace"),
+    ("fmt.go", "fmt"),
     ("net.go", "net"),
     ("testing.go", "testing"),
 ];
@@ -65,7 +67,72 @@ const DIAL: &[Patch] =
 /// `net.Buffers` bypasses `Write`.
 const WRITEV: &[Patch] = &[patch("func (c *conn) writeBuffers(", "{", "@ elenchusSend(c);")];
 
-const PATCHED_FILES: [(&str, &[Patch]); 4] = [
+/// The first function prints an argument, and the second prints its fields and elements.
+const FMT: &[Patch] = &[
+    patch(
+        "func (p *pp) printArg(",
+        "{",
+        "@ if err, ok := arg.(error); ok { defer elenchusFormatted(p, err, len(p.buf)) };",
+    ),
+    patch(
+        "func (p *pp) printValue(",
+        "{",
+        "@ if err := elenchusErrorIn(value); err != nil { defer elenchusFormatted(p, err, len(p.buf)) };",
+    ),
+];
+
+/// For the packages that are too slow to compile as a check. Their patches rely only on anchors and on the public API.
+const IMPORT_PLUGIN: Patch = patch("import (", "(", "@ \"internal/nettrace\";");
+
+/// The error of each call to a driver passes through one of these functions.
+const SQL: &[Patch] = &[
+    IMPORT_PLUGIN,
+    patch("func OpenDB(", "{", "@ nettrace.NameSentinel(driver.ErrBadConn, \"driver.ErrBadConn\");"),
+    patch("func (db *DB) conn(", "err := db.connector.Connect(ctx)", "@; nettrace.NoteDriverResult(err)"),
+    patch("func (dc *driverConn) releaseConn(", "(err error) {", "@ nettrace.NoteDriverResult(err);"),
+    patch(
+        "func (c *Conn) closemuRUnlockCondReleaseConn(",
+        "(err error) {",
+        "@ nettrace.NoteDriverResult(err);",
+    ),
+    patch(
+        "func (tx *Tx) closemuRUnlockRelease(",
+        "(error) {",
+        "(err error) { nettrace.NoteDriverResult(err);",
+    ),
+];
+
+const HTTP_RESPONSE: &[Patch] = &[
+    IMPORT_PLUGIN,
+    patch(
+        "func ReadResponse(",
+        "resp.StatusCode, err = strconv.Atoi(statusCode)",
+        "@; nettrace.NoteStatus(resp.StatusCode)",
+    ),
+];
+
+/// Another goroutine writes the request, and has none of the caller's frames.
+const HTTP_TRANSPORT: &[Patch] = &[
+    IMPORT_PLUGIN,
+    patch(
+        "func (pc *persistConn) roundTrip(",
+        "{",
+        "@ if conn, isTCP := pc.conn.(*net.TCPConn); isTCP { \
+         if address, isTCP := conn.LocalAddr().(*net.TCPAddr); isTCP { nettrace.SendRequest(address.Port) } };",
+    ),
+];
+
+const HTTP_RECORDER: &[Patch] = &[
+    IMPORT_PLUGIN,
+    patch("func (rw *ResponseRecorder) WriteHeader(", "rw.Code = code", "@; nettrace.NoteStatus(code)"),
+];
+
+const PATCHED_FILES: [(&str, &[Patch]); 9] = [
+    ("database/sql/sql.go", SQL),
+    ("fmt/print.go", FMT),
+    ("net/http/httptest/recorder.go", HTTP_RECORDER),
+    ("net/http/response.go", HTTP_RESPONSE),
+    ("net/http/transport.go", HTTP_TRANSPORT),
     ("testing/testing.go", TESTING),
     ("net/net.go", NET),
     ("net/dial.go", DIAL),

@@ -4,7 +4,7 @@ use super::results::Ended;
 use crate::files::read_limited;
 use crate::patterns::patterns;
 use crate::settings::application::Application;
-use elenchus_core::test_report::{Failure, TestError, TestOutcome};
+use elenchus_core::test_report::{Failure, Source, TestError, TestOutcome};
 use roxmltree::{Document, Node, ParsingOptions};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -162,6 +162,7 @@ fn failure(error: Node<'_, '_>, test: &str, class: &str) -> Option<Failure> {
         |line: &&&str| line.trim_start().starts_with("at ") && line.contains(&format!("{class}."));
     let place = lines.iter().find(is_in_test).and_then(|line| line.rsplit_once('(')?.1.strip_suffix(')'));
     Some(Failure {
+        source: Source::Junit,
         test: Some(test.into()),
         frames: Vec::from_iter(place.map(Into::into)),
         trace: lines[..lines.len().min(TRACE_LINES_MAX)].join("\n").replace('\t', "    "),

@@ -13,5 +13,7 @@ mod jvm;
 mod plugins;
 mod results;
 
-pub(super) use plugins::Plugins;
+pub(in crate::run) use plugins::write_plugins;
+pub(super) use plugins::{ONLY_PREPARE, Plugins, SELECTION_VARIABLES, mentions};
+pub(crate) use results::FAILED_NAMES_MAX;
 pub(super) use results::Sources;

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 const FAILURES_MAX: usize = 50;
 /// Only the first error of a run, and the first that no lost connection explains, are ever shown.
 const TRACES_MAX: usize = 10;
-const NAMES_MAX: usize = 100;
-const LISTED_MAX: usize = 20_000;
+pub(crate) const FAILED_NAMES_MAX: usize = 100;
+const LISTED_MAX: usize = 100_000;
 const NAME_CHARS_MAX: usize = 200;
 const MESSAGE_CHARS_MAX: usize = 1_000;
 const TRACE_CHARS_MAX: usize = 300;
@@ -98,7 +98,7 @@ impl Sources<'_> {
         let names = names.unwrap_or_else(|| console::failed_tests(self.printed));
         let mut known = BTreeSet::new();
         let distinct = names.iter().filter(|name| !name.is_empty() && known.insert(*name));
-        let failed_tests = distinct.take(NAMES_MAX).map(|name| shown(name, NAME_CHARS_MAX)).collect();
+        let failed_tests = distinct.take(FAILED_NAMES_MAX).map(|name| shown(name, NAME_CHARS_MAX)).collect();
         CommandRun { failure, failed_tests, tests, ..CommandRun::default() }
     }
 }
@@ -139,9 +139,12 @@ impl Reported {
         reported
     }
 
-    /// A name also selects the subtests and the parameters that extend it. Without a plugin, all tests have run.
+    /// The plugins select by whole names. Without a plugin, all tests have run.
     fn lacks(&self, name: &str) -> bool {
-        !self.tests.is_empty() && !self.tests.iter().any(|test| test.name.starts_with(name))
+        // JUnit reports a parameterized test or a factory only through its numbered invocations.
+        let invocation = format!("{name} > #");
+        let is_selected = |test: &Ended| test.name == name || test.name.starts_with(&invocation);
+        !self.tests.is_empty() && !self.tests.iter().any(is_selected)
     }
 }
 

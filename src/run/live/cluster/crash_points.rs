@@ -2,7 +2,6 @@
 
 use super::LiveCluster;
 use elenchus_core::crash_point::{Action, CrashPoint, PointName};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use std::cell::RefCell;
@@ -12,16 +11,12 @@ use std::cell::RefCell;
 pub(super) struct TriedPoints(RefCell<Vec<(String, Action)>>);
 
 impl TriedPoints {
-    /// The same fault, which no longer prefers a point that it has hit on any node.
-    pub fn aim_at_others(&self, mut fault: FaultSpec) -> FaultSpec {
-        let Some(mut point) = fault.mode::<CrashPoint>() else { return fault };
+    /// The same mode, which no longer prefers a point that it has hit on any node.
+    pub fn aim_at_others(&self, mut point: CrashPoint) -> CrashPoint {
         for (tried, _) in self.0.borrow().iter().filter(|(_, action)| *action == point.action) {
             point.prefer.retain(|preferred| PointName::parse(preferred) != PointName::parse(tried));
         }
-        if let FaultAction::Other { mode, .. } = &mut fault.action {
-            *mode = serde_json::json!(point);
-        }
-        fault
+        point
     }
 }
 

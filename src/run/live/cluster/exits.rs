@@ -86,17 +86,17 @@ impl LiveCluster {
     }
 
     /// Whether the instance is restarted when it ends by itself.
-    pub fn is_restarted(&self, instance: &NodeId) -> bool {
+    pub(crate) fn is_restarted(&self, instance: &NodeId) -> bool {
         self.restarts.covers(instance)
     }
 
     /// Each instance that ended by itself during startup: how often, and its last exit status.
-    pub fn startup_exits(&self) -> Vec<(String, usize, String)> {
+    pub(crate) fn startup_exits(&self) -> Vec<(String, usize, String)> {
         self.notes.early_exits()
     }
 
     /// No instance is restarted from now on.
-    pub fn end_restarts(&self) {
+    pub(crate) fn end_restarts(&self) {
         self.restarts.end();
     }
 

@@ -55,19 +55,19 @@ impl Processes {
         self.running.borrow_mut().remove(instance).map(|process| process.started.elapsed())
     }
 
-    pub fn had_disk_error(&self, instance: &NodeId) {
+    pub(crate) fn had_disk_error(&self, instance: &NodeId) {
         if let Some(process) = self.running.borrow_mut().get_mut(instance) {
             process.had_disk_error = true;
         }
     }
 
     /// What the crash point that is set for the instance does.
-    pub fn armed_action(&self, instance: &NodeId) -> Option<Action> {
+    pub(crate) fn armed_action(&self, instance: &NodeId) -> Option<Action> {
         Some(self.points.borrow().get(instance)?.as_ref()?.action)
     }
 
     /// Notes the instance's next crash point, and what the last one did if it `was_reached`.
-    pub fn replace_point(&self, instance: &NodeId, next: Option<CrashPoint>, was_reached: bool) {
+    pub(crate) fn replace_point(&self, instance: &NodeId, next: Option<CrashPoint>, was_reached: bool) {
         let last = self.points.borrow_mut().insert(instance.clone(), next).flatten();
         // The healing of a failed call kills the process too.
         if was_reached && last.is_some_and(|point| point.action != Action::Stall) {

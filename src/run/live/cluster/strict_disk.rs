@@ -4,7 +4,7 @@ use super::LiveCluster;
 use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_host::local::disk::undone::{OnExt4, STRICT_DISK, Undone};
+use elenchus_host::local::disk::undone::{OnExt4, Undone};
 use elenchus_host::machines::{NodeAction, NodeEffect};
 
 /// The field of a loss that the node may have prevented by calls which the disk could not see.
@@ -13,7 +13,7 @@ pub(crate) const UNSEEN_CALLS: &str = "unseen-calls";
 impl LiveCluster {
     /// Adds a note for each operation that was lost since the last call.
     pub(super) async fn record_undone(&self, instance: &NodeId) -> Result<(), Cause> {
-        let effect = self.machines.act(instance, NodeAction::Other(STRICT_DISK.into(), None)).await?;
+        let effect = self.machines.act(instance, NodeAction::TakeUndone).await?;
         let NodeEffect::Undone(undone) = effect else {
             return Err("the disk did not say what it has lost".into());
         };

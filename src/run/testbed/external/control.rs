@@ -8,8 +8,7 @@ use super::observe::{ClockReading, Health, Observer};
 use crate::run::commands::{Place, Undo, UndoJournal, proof};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{FaultPhase, HeldBack};
-use elenchus_core::fault::{ClockFault, FaultId, Link, Proof};
-use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault::{ClockFault, Fault, FaultId, Link, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
@@ -328,7 +327,7 @@ impl Machines for ExternalMachines {
         None
     }
 
-    fn confirm(&self, id: FaultId, fault: &FaultSpec, phase: FaultPhase, mut proof: Proof) -> Proof {
+    fn confirm(&self, id: FaultId, fault: &Fault, phase: FaultPhase, mut proof: Proof) -> Proof {
         if fault.mode::<ClockFault>().is_some() {
             let state = |node| if self.is_pending("reset-clock", node) { "still set" } else { "reset" };
             let each: Vec<String> =

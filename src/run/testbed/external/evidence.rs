@@ -4,8 +4,7 @@
 //! proofs are replaced by what was observed.
 
 use elenchus_core::cluster::FaultPhase;
-use elenchus_core::fault::{FaultId, Proof};
-use elenchus_core::fault_spec::{FaultAction, FaultSpec};
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::Definition;
@@ -76,9 +75,9 @@ impl Evidence {
     }
 
     /// Replaces the proof of a fault that control commands inject. Other faults have their own evidence.
-    pub fn confirm(&self, id: FaultId, fault: &FaultSpec, phase: FaultPhase, proof: Proof) -> Proof {
+    pub fn confirm(&self, id: FaultId, fault: &Fault, phase: FaultPhase, proof: Proof) -> Proof {
         let is_healed = phase == FaultPhase::Heal;
-        if matches!(fault.action, FaultAction::Command { .. }) {
+        if fault.is_command() {
             proof.nodes.iter().for_each(|node| self.changed(node));
             match is_healed {
                 true => self.commands.borrow_mut().remove(&id),

@@ -51,7 +51,7 @@ impl Observer<'_> {
     }
 
     /// Whether one of the probes that the node answered before a fault fails now.
-    pub async fn stopped_answering(&self, node: &NodeId, answered: &[Probe]) -> Seen {
+    pub(crate) async fn stopped_answering(&self, node: &NodeId, answered: &[Probe]) -> Seen {
         if answered.is_empty() {
             return Seen::miss("the command succeeded, but the node was already not answering");
         }

@@ -4,16 +4,15 @@ use crate::described::description::{ClusterDescription, InvalidDescription, Lead
 use crate::described::template::NodeVariables;
 use crate::exec::capabilities;
 use crate::exec::options::{Declared, ExecOptions, login_arguments};
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_core::process::NodeId;
 use std::path::Path;
 
 impl ClusterDescription {
     /// The same description with what the client adds to it, if it may add anything. `directory` is the campaign's.
     /// Errors are left to [`check`](Self::check) and [`resolved`](Self::resolved).
-    #[doc(hidden)]
     pub fn with_implemented(&self, directory: &Path) -> Option<ClusterDescription> {
-        if !self.client.offers(Extension::Leader) && self.program_with_auto().is_none() {
+        if !self.client.offers(Capability::Leader) && self.program_with_auto().is_none() {
             return None;
         }
         self.check().ok()?;
@@ -72,7 +71,7 @@ impl ClusterDescription {
 
     /// Lets a client with `leader` answer the leader probe, unless the campaign has another one.
     pub(crate) fn add_leader_probe(&mut self) -> Result<(), InvalidDescription> {
-        let can_answer = self.client.offers(Extension::Leader);
+        let can_answer = self.client.offers(Capability::Leader);
         let top = ("leader".to_owned(), self.role.is_empty(), &mut self.leader);
         let roles = self
             .role

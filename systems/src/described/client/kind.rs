@@ -22,10 +22,8 @@ pub struct ClientKind {
     /// The TLS keys that are read beside the fields of its options.
     pub(super) tls_keys: &'static [&'static str],
     /// Whether a user's program added it.
-    #[doc(hidden)]
     pub is_added: bool,
     /// The type of its options, which tells it from another kind of its name.
-    #[doc(hidden)]
     pub options: fn() -> TypeId,
     pub(super) parse: fn(Value) -> serde_json::Result<Box<dyn StoredOptions>>,
 }

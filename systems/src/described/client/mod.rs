@@ -44,17 +44,14 @@ mod questions;
 mod spec;
 
 pub use kind::ClientKind;
-#[doc(hidden)]
 pub use kind::{install, kinds};
 pub use nodes::ClientNodes;
 pub(super) use questions::Questions;
 pub use spec::ClientSpec;
-#[doc(hidden)]
 pub use spec::{MissingKind, check_stored};
 
 use super::description::{InvalidDescription, Secret};
 use crate::sql::description::{Protocol, SqlDescription};
-use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
 use elenchus_core::outcome::Cause;
 use std::any::Any;
@@ -72,11 +69,6 @@ use std::time::Duration;
 pub trait ClientOptions: Any + Debug + Send + Sync {
     /// The capabilities that its clients offer. A workload that needs others is refused.
     fn capabilities(&self) -> Vec<Capability>;
-
-    /// What they offer beside those: queues, logs, leases and so on.
-    fn extensions(&self) -> Vec<Extension> {
-        Vec::new()
-    }
 
     /// The texts with placeholders that [`connector`](Self::connector) fills, each after its key.
     /// They declare the ports that the client needs: a campaign that lacks one is refused.
@@ -109,7 +101,6 @@ pub trait ClientOptions: Any + Debug + Send + Sync {
 
     /// Whether its connector finds the proxy of the fault `connections` by itself, as only built-in
     /// kinds can.
-    #[doc(hidden)]
     fn routes_itself(&self) -> bool {
         false
     }
@@ -124,12 +115,6 @@ pub trait ClientOptions: Any + Debug + Send + Sync {
     /// verdict `sql-sessions` and the statements in a report depend on them.
     fn database(&self) -> Option<(Protocol, &SqlDescription)> {
         None
-    }
-
-    /// Where such a client sends its requests, and as which statements.
-    #[doc(hidden)]
-    fn sql_usage(&self) -> crate::sql::usage::Usage {
-        Default::default()
     }
 
     /// The settings of [`database`](Self::database), which `--session-isolation` changes.

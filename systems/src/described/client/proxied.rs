@@ -8,7 +8,7 @@ use super::{AnyConnector, ClientNodes, ClientSpec};
 use crate::described::DescribedSystem;
 use crate::described::description::InvalidDescription;
 use crate::proxy::ConnectionProxy;
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::redirect::Redirects;
@@ -17,11 +17,10 @@ use std::rc::Rc;
 
 impl DescribedSystem {
     /// The same cluster, whose clients connect through this proxy. Probes and commands do not.
-    #[doc(hidden)]
     pub fn with_proxy(mut self, proxy: &ConnectionProxy) -> Result<DescribedSystem, Cause> {
         self.dialer.clone_from(&proxy.dialer);
         self.connector = self.connector_through(proxy)?;
-        let questions = [Extension::Leader, Extension::Digest, Extension::Members];
+        let questions = [Capability::Leader, Capability::Digest, Capability::Members];
         if proxy.dialer.is_some() && questions.into_iter().any(|it| self.description.client.offers(it)) {
             self.questions =
                 Questions::new(self.connector_with(proxy, ConnectionProxy::listen_without_faults)?);
@@ -67,7 +66,6 @@ impl DescribedSystem {
 impl ClientSpec {
     /// Refuses a client that would combine the proxy's address with a node's port, or the reverse: it
     /// would send its requests to whatever listens there.
-    #[doc(hidden)]
     pub fn check_proxied(&self) -> Result<(), InvalidDescription> {
         if self.routes_itself() {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use super::AnyConnector;
 use crate::described::DescribedSystem;
-use elenchus_core::client::{Client, Extension};
+use elenchus_core::client::{Capability, Client};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::system::Leadership;
@@ -88,7 +88,7 @@ impl DescribedSystem {
     fn ask_client(
         &self,
         instance: &NodeId,
-        question: Extension,
+        question: Capability,
         limit: Duration,
     ) -> impl Future<Output = Result<Value, Cause>> + use<> {
         let call = Call { f: question.name(), key: None, value: Value::Nil };
@@ -96,7 +96,7 @@ impl DescribedSystem {
     }
 
     pub(crate) async fn ask_client_for_leader(&self, instance: &NodeId) -> Result<Leadership, Cause> {
-        match self.ask_client(instance, Extension::Leader, LEADER_MAX).await? {
+        match self.ask_client(instance, Capability::Leader, LEADER_MAX).await? {
             Value::Bool(leads) => Ok(Leadership { leads, term: 0 }),
             Value::Int(term @ 0..) => Ok(Leadership { leads: term > 0, term: term as u64 }),
             other => Err(format!(
@@ -107,13 +107,12 @@ impl DescribedSystem {
     }
 
     /// Lets the client remove what it has created for the keys below `prefix`, if it can.
-    #[doc(hidden)]
     pub async fn clean_up(&self, prefix: &str) -> Result<(), String> {
-        if prefix.is_empty() || !self.description.client.offers(Extension::CleanUp) {
+        if prefix.is_empty() || !self.description.client.offers(Capability::CleanUp) {
             return Ok(());
         }
         let call = Call {
-            f: Extension::CleanUp.name(),
+            f: Capability::CleanUp.name(),
             key: Some(Value::str(&format!("{prefix}/"))),
             value: Value::Nil,
         };
@@ -124,11 +123,10 @@ impl DescribedSystem {
     }
 
     /// The client's answer to `digest` or `members`, as a command of the audit would print it.
-    #[doc(hidden)]
     pub fn ask_client_for_text(
         &self,
         instance: &NodeId,
-        question: Extension,
+        question: Capability,
         limit: Duration,
     ) -> impl Future<Output = Result<String, Cause>> + use<> {
         let answer = self.ask_client(instance, question, limit);

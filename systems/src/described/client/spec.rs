@@ -3,8 +3,9 @@
 use super::kind::{kinds, named};
 use super::{ClientKind, ClientOptions};
 use crate::described::description::InvalidDescription;
+use crate::sql::usage::Route;
 use crate::tls::TlsOptions;
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,7 @@ pub struct ClientSpec {
     added_kind: bool,
     #[serde(flatten)]
     options: Box<dyn StoredOptions>,
-    /// Kept apart, because released options cannot get new fields.
+    /// Kept apart, because they are the same for every kind that has them.
     #[serde(flatten)]
     tls: TlsOptions,
 }
@@ -49,9 +50,14 @@ impl ClientSpec {
     }
 
     /// Whether its clients have this capability.
-    #[doc(hidden)]
-    pub fn offers(&self, extension: Extension) -> bool {
-        self.extensions().contains(&extension) || extension == Extension::Custom && self.program().is_some()
+    pub fn offers(&self, capability: Capability) -> bool {
+        self.capabilities().contains(&capability)
+            || capability == Capability::Custom && self.program().is_some()
+    }
+
+    /// Where its requests go. Only SQL clients have a choice.
+    pub fn sql_route(&self) -> Route {
+        self.database().map_or(Route::Node, |(_, keys)| keys.route)
     }
 
     /// [`ClientOptions::check`], and the same for the TLS keys.

@@ -26,20 +26,17 @@ pub struct Invocation {
 
 impl Invocation {
     /// The same command after these words, which name a program that runs it.
-    #[doc(hidden)]
     #[must_use]
     pub fn prefixed(self, prefix: &[String]) -> Invocation {
         Invocation { argv: [prefix, &self.argv].concat(), ..self }
     }
 
     /// The program and its arguments, for a caller that limits its time itself.
-    #[doc(hidden)]
     pub fn words(&self) -> &[String] {
         &self.argv
     }
 
     /// Its arguments, after those that limit its time, and its environment, with the values of secrets.
-    #[doc(hidden)]
     pub fn resolved(&self, limit: Duration) -> Result<(Vec<String>, Environment), Cause> {
         let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
         let argv = [&["sh", "-c", LIMITED, &seconds].map(str::to_owned), &self.argv[..]].concat();
@@ -92,7 +89,6 @@ pub(crate) fn beginning(text: &str, most: usize) -> String {
 }
 
 /// The last `most` characters of a text, with control characters escaped.
-#[doc(hidden)]
 pub fn one_line(text: &str, most: usize) -> String {
     let text = text.trim();
     let skipped = text.chars().count().saturating_sub(most);

@@ -291,7 +291,9 @@ impl RoleDescription {
         if let Some(leader) = &self.leader {
             leader.http.iter().for_each(|text| add("leader.http", text));
             leader.command.iter().flatten().for_each(|text| add("leader.command", text));
-            add("leader.is", &leader.is);
+            if let Some(is) = &leader.is {
+                add("leader.is", is);
+            }
         }
         texts
     }

@@ -2,6 +2,7 @@
 
 use super::{ClusterDescription, InvalidDescription, Ready, RoleDescription, RoleNodes};
 use crate::described::template::NodeVariables;
+use elenchus_core::application_call::LOCAL_HTTP;
 use elenchus_core::process::NodeId;
 use std::collections::BTreeMap;
 
@@ -31,6 +32,11 @@ impl ClusterDescription {
             if !is_plain || name.len() > 32 || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
                 let what = "is not a valid role name: use a letter, then up to 31 letters, digits, - and _";
                 return invalid(format!("role.{name}"), what);
+            }
+            if role.system.as_deref().is_some_and(|system| system.is_empty() || system == LOCAL_HTTP) {
+                let what =
+                    format!("must be a name other than `{LOCAL_HTTP}`, which stands for local HTTP services");
+                return invalid(format!("role.{name}.system"), what);
             }
             if role.command.is_empty() && self.compose.is_none() && self.kubernetes.is_none() {
                 let others = self.role_names().into_iter().filter(|other| other != name);

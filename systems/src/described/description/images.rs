@@ -18,7 +18,6 @@ impl ClusterDescription {
     }
 
     /// Whether its nodes are containers, whoever starts them.
-    #[doc(hidden)]
     pub fn has_containers(&self) -> bool {
         self.has_images() || self.compose.is_some() || self.kubernetes.is_some()
     }

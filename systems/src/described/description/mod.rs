@@ -30,19 +30,15 @@ mod roles;
 mod stages;
 mod upgrade;
 
-pub use crate::exec::options::Offered;
-#[doc(hidden)]
 pub use audit::Audit;
 pub use check::InvalidDescription;
 pub use compose::Compose;
 pub use control::{Control, ControlProofs};
-#[doc(hidden)]
 pub use images::check_image_name;
-#[doc(hidden)]
 pub use kubernetes::{Kubernetes, Pods};
 pub use probes::{LeaderProbe, Ready};
 pub use roles::{Restart, RoleDescription, RoleNodes};
-#[doc(hidden)]
+pub use stages::START_TIMEOUT;
 pub use upgrade::Upgrade;
 
 use super::client::ClientSpec;
@@ -95,7 +91,6 @@ pub struct ClusterDescription {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_timeout: Option<Span>,
     /// How the nodes are upgraded.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
     /// Shell commands that run after each start of a node but its first, each until it succeeds.
@@ -120,7 +115,6 @@ pub struct ClusterDescription {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compose: Option<Compose>,
     /// The pods that are the nodes.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<Kubernetes>,
     /// The ports of a node. Each node has its own address, so all have the same port numbers.
@@ -155,7 +149,6 @@ pub struct ClusterDescription {
     #[serde(default)]
     pub membership: Option<Membership>,
     /// How the nodes' state is checked at the end of a trial.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,
     /// The conditions under which the system gives its guarantees, one line each, for the report.

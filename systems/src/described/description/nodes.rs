@@ -1,6 +1,6 @@
 //! What a description says about one node: its address, program, environment and placeholders.
 
-use super::{ClusterDescription, Secret};
+use super::ClusterDescription;
 use crate::described::template::{NodeVariables, Scope, Template, TemplateError};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
@@ -39,21 +39,6 @@ impl ClusterDescription {
     /// Whether any node is a systemd unit.
     pub fn has_units(&self) -> bool {
         self.unit.is_some() || self.node.values().any(|own| own.unit.is_some())
-    }
-
-    /// The program of a node and its arguments.
-    pub fn command_of(&self, node: &str) -> &[String] {
-        self.node.get(node).and_then(|own| own.command.as_ref()).unwrap_or(&self.command)
-    }
-
-    /// The additional environment variables of a node.
-    pub fn env_of(&self, node: &str) -> BTreeMap<&str, &Secret> {
-        let own = self.node.get(node).map(|own| &own.env);
-        self.env
-            .iter()
-            .chain(own.into_iter().flatten())
-            .map(|(name, value)| (name.as_str(), value))
-            .collect_map()
     }
 
     /// Parses a text of this description. With roles, it is one for the first role that has clients.

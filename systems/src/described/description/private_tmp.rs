@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 impl ClusterDescription {
     /// The directory that is `/tmp` for an instance with this working directory, and the paths that
     /// must stay reachable. `None` without `private-tmp`.
-    #[doc(hidden)]
     pub fn private_tmp_of(&self, instance: &NodeId, directory: &Path) -> Option<(PathBuf, Vec<PathBuf>)> {
         if !self.has_private_tmp(instance) {
             return None;

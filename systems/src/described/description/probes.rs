@@ -24,7 +24,7 @@ pub enum Ready {
 }
 
 /// How to test whether a node leads, by its answer in JSON. Without `http` and `command`, the client is asked.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LeaderProbe {
@@ -38,12 +38,16 @@ pub struct LeaderProbe {
     #[serde(default)]
     pub command: Option<Vec<String>>,
     /// The pointer (RFC 6901) to the value in the answer that names the leader.
-    #[serde(default = "unset", skip_serializing_if = "is_unset")]
-    pub leader: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<String>,
     /// The node leads if the value equals this: a text with placeholders, or a pointer to another value in
     /// the answer (`/header/member_id`).
-    #[serde(default = "unset", skip_serializing_if = "is_unset", deserialize_with = "crate::scalar::text")]
-    pub is: String,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::scalar::optional_text"
+    )]
+    pub is: Option<String>,
     /// The pointer to the term (epoch, view).
     #[serde(default)]
     pub term: Option<String>,
@@ -61,34 +65,6 @@ pub struct LeaderProbe {
 /// An interpreter needs most of [`LEADER_TIMEOUT`] just to start.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The value of a missing `leader` or `is`. Their type is frozen, and both may be empty.
-const UNSET: &str = "\0";
-
-fn unset() -> String {
-    UNSET.into()
-}
-
-fn is_unset(text: &str) -> bool {
-    text == UNSET
-}
-
-/// The probe that asks the client.
-impl Default for LeaderProbe {
-    fn default() -> LeaderProbe {
-        LeaderProbe {
-            http: None,
-            post: None,
-            command: None,
-            leader: unset(),
-            is: unset(),
-            term: None,
-            timeout: None,
-            after_setup: None,
-            interval: None,
-        }
-    }
-}
-
 impl LeaderProbe {
     pub(crate) fn asks_client(&self) -> bool {
         self.http.is_none() && self.command.is_none()
@@ -96,18 +72,17 @@ impl LeaderProbe {
 
     pub(super) fn check(&self) -> Result<(), &'static str> {
         let reads_json =
-            !is_unset(&self.leader) || !is_unset(&self.is) || self.term.is_some() || self.post.is_some();
+            self.leader.is_some() || self.is.is_some() || self.term.is_some() || self.post.is_some();
         match (&self.http, &self.command) {
             (None, None) if !reads_json => Ok(()),
             (None, None) | (Some(_), Some(_)) => Err("needs either `http` or `command`"),
-            _ if is_unset(&self.leader) => Err("missing field `leader`"),
-            _ if is_unset(&self.is) => Err("missing field `is`"),
+            _ if self.leader.is_none() => Err("missing field `leader`"),
+            _ if self.is.is_none() => Err("missing field `is`"),
             _ => Ok(()),
         }
     }
 
     /// `timeout`, or its default.
-    #[doc(hidden)]
     pub fn time_limit(&self) -> Duration {
         let default = if self.http.is_none() { COMMAND_TIMEOUT } else { LEADER_TIMEOUT };
         self.timeout.map_or(default, |span| span.0)

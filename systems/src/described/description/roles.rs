@@ -4,7 +4,7 @@ use super::{ClusterDescription, Content, LeaderProbe, NodeSettings, Ready, Secre
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// `[cluster.role.NAME]`. A key that [`ClusterDescription`] has too means the same here.
@@ -26,6 +26,9 @@ pub struct RoleDescription {
     /// Whether clients connect to it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub clients: bool,
+    /// The system to which it belongs, if the cluster consists of several that know nothing of each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
     /// The roles that must be ready before it starts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
@@ -147,6 +150,26 @@ impl ClusterDescription {
     pub fn client_nodes(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let instances = self.instances(nodes).into_iter().filter(|instance| self.has_clients(instance));
         instances.map(|instance| self.node_of(&instance)).collect()
+    }
+
+    /// The systems of which the cluster consists; none if it is a single one.
+    pub fn systems(&self) -> BTreeSet<&str> {
+        self.role.values().filter_map(|role| role.system.as_deref()).collect()
+    }
+
+    /// The one of those to which an instance belongs.
+    pub fn system_of(&self, instance: &NodeId) -> Option<&str> {
+        self.role.get(self.role_of(instance)?)?.system.as_deref()
+    }
+
+    /// How many of these nodes its largest system has. Only the nodes of one system talk to each other.
+    pub fn size_of_largest_system(&self, nodes: &[NodeId]) -> usize {
+        let instances = self.instances(nodes);
+        let size = |system| {
+            let own = instances.iter().filter(|instance| self.system_of(instance) == Some(system));
+            BTreeSet::from_iter(own.map(NodeId::node)).len()
+        };
+        self.systems().into_iter().map(size).max().unwrap_or(nodes.len())
     }
 
     /// Whether this role has a leader probe; for `None`, whether the cluster or any role has one.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long a cluster may take to come up, unless `start-timeout` says otherwise.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+pub const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same for containers, whose first health check runs after 30 s by default.
 const COMPOSE_START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -34,13 +34,11 @@ impl ClusterDescription {
     }
 
     /// The roles that this one depends on, directly or through others.
-    #[doc(hidden)]
     pub fn dependencies(&self, role: &str) -> BTreeSet<&str> {
         self.reachable_roles(role, |role| role.depends_on.iter().collect())
     }
 
     /// The roles that this one waits for at the start, directly or through others.
-    #[doc(hidden)]
     pub fn earlier_roles(&self, role: &str) -> BTreeSet<&str> {
         self.reachable_roles(role, |role| role.after.iter().chain(&role.depends_on).collect())
     }

@@ -38,7 +38,6 @@ impl Upgrade {
 
 impl ClusterDescription {
     /// Whether the upgrade changes how this instance starts.
-    #[doc(hidden)]
     pub fn upgrades(&self, instance: &NodeId) -> bool {
         let Some(upgrade) = &self.upgrade else { return false };
         if upgrade.image.is_some() {
@@ -53,7 +52,6 @@ impl ClusterDescription {
     }
 
     /// Whether drawn faults aim at this instance, unlike at a load balancer.
-    #[doc(hidden)]
     pub fn gets_faults(&self, instance: &NodeId) -> bool {
         let role = self.role_of(instance).and_then(|name| self.role.get(name));
         role.is_none_or(|role| role.faults != Some(false))
@@ -86,7 +84,6 @@ impl ClusterDescription {
     }
 
     /// Checks the table for a trial that upgrades these nodes.
-    #[doc(hidden)]
     pub fn check_upgrade(&self, nodes: &[NodeId]) -> Result<(), InvalidDescription> {
         let Some(upgrade) = &self.upgrade else { return Ok(()) };
         let invalid = |key: &str, what: String| InvalidDescription { key: format!("upgrade{key}"), what };

@@ -30,6 +30,7 @@ impl Setup {
         let caller = Caller {
             name: "w".into(),
             node: node.clone(),
+            server: Arc::default(),
             log: CallLog::default(),
             faults: faults.clone(),
             events: TestEvents::default(),
@@ -150,4 +151,31 @@ async fn a_silence_lasts_until_its_caller_gives_up() {
     drop(client);
     assert_eq!(rest(&mut server).await.0, b"");
     assert!(setup.faults.disarm().hits[0].has_given_up);
+}
+
+#[tokio::test]
+async fn a_request_for_the_text_of_a_script_is_not_its_reply() {
+    const EVALSHA: &[u8] = b"*3\r\n$7\r\nEVALSHA\r\n$6\r\nabcdef\r\n$1\r\n0\r\n";
+    const NOSCRIPT: &[u8] = b"-NOSCRIPT No matching script.\r\n";
+    let setup = Setup::new(&[(Action::LoseReply, "EVAL abcdef", 1)]).await;
+    assert_eq!(setup.call(EVALSHA, NOSCRIPT).await.0, NOSCRIPT);
+    assert_eq!(setup.call(EVALSHA, b":1\r\n").await.0, b"");
+}
+
+#[tokio::test]
+async fn a_connection_stays_read_only_until_its_fault_ends() {
+    const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+    let setup = Setup::new(&[(Action::ReadOnly, "INCR #", 1), (Action::LoseReply, "GET k", 1)]).await;
+    let (mut client, mut server) = setup.connect().await;
+    client.write_all([INCR, INCR].concat().as_bytes()).await.unwrap();
+    let mut stand_ins = PING.repeat(2);
+    server.read_exact(&mut stand_ins).await.unwrap();
+    assert_eq!(stand_ins, PING.repeat(2));
+    assert_eq!(setup.call(INCR.as_bytes(), b":1\r\n").await.0, b":1\r\n", "a new connection can write");
+
+    setup.faults.strikes()[0].end();
+    pass(&mut client, &mut server, [INCR, GET].concat().as_bytes()).await;
+    server.write_all(b"+PONG\r\n+PONG\r\n:2\r\n:2\r\n").await.unwrap();
+    let errors = "-READONLY You can't write against a read only replica.\r\n".repeat(2);
+    assert_eq!(rest(&mut client).await.0, [&errors, ":2\r\n"].concat().as_bytes());
 }

@@ -9,6 +9,8 @@ const SAVEPOINTS_MAX: usize = 1 << 10;
 pub(crate) enum Effect {
     #[default]
     None,
+    /// It may have changed data, but the protocol does not say so.
+    Unknown,
     /// It changed data in a transaction that is still open.
     Uncommitted,
     /// With this reply, these writes have taken effect. Never empty.
@@ -41,6 +43,8 @@ pub(super) struct Transaction {
     /// What has happened since the last reply.
     committed: Vec<Write>,
     has_written: bool,
+    /// See [`Message::holds_job`](super::Message::holds_job).
+    pub holds_job: bool,
 }
 
 impl Transaction {
@@ -52,6 +56,10 @@ impl Transaction {
             self.writes.push(write);
         }
         position
+    }
+
+    pub fn has_writes(&self) -> bool {
+        !self.writes.is_empty()
     }
 
     pub fn set_savepoint(&mut self, name: u64) {
@@ -87,6 +95,7 @@ impl Transaction {
     pub fn end(&mut self) -> Vec<Write> {
         self.savepoints.clear();
         self.has_written = false;
+        self.holds_job = false;
         std::mem::take(&mut self.writes)
     }
 

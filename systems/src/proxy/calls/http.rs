@@ -4,6 +4,7 @@ use super::digest::Digest;
 use super::pending::Pending;
 use super::pieces::{KEPT_MAX, Piece, Want};
 use super::{Decoded, Decoder, Effect, Found, Shape, Side, Undecodable, Write, names};
+use elenchus_core::call_fault::Action;
 use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
 
 const METHODS: [&str; 7] = ["GET ", "HEAD ", "POST ", "PUT ", "PATCH ", "DELETE ", "OPTIONS "];
@@ -12,6 +13,18 @@ const LINE_END: usize = 2;
 
 pub(super) fn is_request(prefix: &[u8]) -> bool {
     METHODS.iter().any(|method| prefix.starts_with(method.as_bytes()))
+}
+
+/// What a gateway answers when it refuses this call. A wait before the retry could outlast a test's deadline, so it asks
+/// for none.
+pub(crate) fn refusal(action: Action, call: &str) -> String {
+    let status = if action == Action::Http429 { "429 Too Many Requests" } else { "503 Service Unavailable" };
+    let body = if call.starts_with("HEAD ") { "" } else { status };
+    format!(
+        "HTTP/1.1 {status}\r\nRetry-After: 0\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
+         Connection: close\r\n\r\n{body}",
+        status.len()
+    )
 }
 
 /// The part of a message that comes next.
@@ -68,7 +81,8 @@ fn header<'h>(headers: &[Header<'h>], name: &str) -> Option<&'h [u8]> {
     Some(headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value)
 }
 
-enum Awaited {
+/// What a request does, in any version of HTTP.
+pub(super) enum Awaited {
     Read,
     /// The reply to `HEAD` only describes a body.
     Head,
@@ -79,20 +93,44 @@ enum Awaited {
 }
 
 impl Awaited {
-    fn of(method: &str, target: &str, headers: &[Header<'_>]) -> Awaited {
-        let key = header(headers, "idempotency-key");
+    /// Returns the name of the call too. `key` is the header `Idempotency-Key`.
+    pub fn of(method: &str, target: &str, key: Option<&[u8]>) -> (String, Awaited) {
+        // A query has values.
+        let path = target.split(['?', '#']).next().unwrap_or_default();
+        let name = format!("{} {}", names::identifier(method.as_bytes()), names::word(path.as_bytes()));
+        let name = names::shortened(&name);
         let is_idempotent = match method {
-            "HEAD" => return Awaited::Head,
+            "HEAD" => return (name, Awaited::Head),
             "PUT" | "DELETE" => true,
             "POST" | "PATCH" => key.is_some(),
-            _ => return Awaited::Read,
+            _ => return (name, Awaited::Read),
         };
         // Other headers, such as dates and signatures, differ between two attempts.
         let mut digest = Digest::default();
         digest.field(method.as_bytes());
         digest.field(target.as_bytes());
         digest.field(key.unwrap_or_default());
-        Awaited::Write { digest, is_idempotent }
+        (name, Awaited::Write { digest, is_idempotent })
+    }
+
+    pub fn add_body(&mut self, kept: &[u8], overflow: Option<u64>) {
+        if let Awaited::Write { digest, .. } = self {
+            digest.extend(kept);
+            digest.overflow(overflow);
+        }
+    }
+
+    /// Adds the effect of a response with this status.
+    pub fn answer(self, mut found: Found, code: u16) -> Found {
+        let Awaited::Write { digest, is_idempotent } = self else { return found };
+        let digest = digest.finish();
+        found.request = Some(digest);
+        // A form that was accepted redirects to its result.
+        if matches!(code, 200..=299 | 302 | 303) {
+            let write = Write { call: found.name.clone(), digest, is_idempotent };
+            found.effect = Effect::Committed(vec![write]);
+        }
+        found
     }
 }
 
@@ -110,13 +148,14 @@ impl Http {
         request.parse(head).map_err(|_| Undecodable)?;
         let (method, target) = request.method.zip(request.path).ok_or(Undecodable)?;
         self.from_client = Part::body(request.headers).unwrap_or_default();
-        // A whole URL may contain a password, and a query has values.
+        // A whole URL may contain a password.
         let path = target.split_once("://").filter(|_| !target.starts_with('/'));
         let path = path.map_or(target, |(_, rest)| rest.find('/').map_or("/", |at| &rest[at..]));
-        let awaited = Awaited::of(method, path, request.headers);
-        let path = path.split(['?', '#']).next().unwrap_or_default();
-        let name = names::shortened(&format!("{method} {}", names::word(path.as_bytes())));
-        Ok(vec![self.pending.request(name, awaited)?])
+        let (name, awaited) = Awaited::of(method, path, header(request.headers, "idempotency-key"));
+        // In a pipeline, a refusal would overtake the earlier responses.
+        let is_next = self.pending.first().is_none();
+        let refusals = if is_next { vec![Action::Http429, Action::Http503] } else { Vec::new() };
+        Ok(vec![Found { refusals, ..self.pending.request(name, awaited)? }])
     }
 
     /// Adds a piece of a request's body to its digest.
@@ -126,9 +165,8 @@ impl Http {
             Part::Chunk(length) => length - LINE_END,
             Part::Head(_) | Part::ChunkSize | Part::Trailers => return,
         };
-        if let Some(Awaited::Write { digest, .. }) = self.pending.last_mut() {
-            digest.extend(&piece.kept[..length.min(piece.kept.len())]);
-            digest.overflow(piece.overflow);
+        if let Some(awaited) = self.pending.last_mut() {
+            awaited.add_body(&piece.kept[..length.min(piece.kept.len())], piece.overflow);
         }
     }
 
@@ -152,20 +190,7 @@ impl Http {
             _ => Shape::Value,
         };
         self.from_server = body;
-        Ok(Vec::from_iter(self.answer(code, shape)))
-    }
-
-    fn answer(&mut self, code: u16, shape: Shape) -> Option<Found> {
-        let (mut found, awaited) = self.pending.reply(shape)?;
-        let Awaited::Write { digest, is_idempotent } = awaited else { return Some(found) };
-        let digest = digest.finish();
-        found.request = Some(digest);
-        // A form that was accepted redirects to its result.
-        if matches!(code, 200..=299 | 302 | 303) {
-            let write = Write { call: found.name.clone(), digest, is_idempotent };
-            found.effect = Effect::Committed(vec![write]);
-        }
-        Some(found)
+        Ok(Vec::from_iter(self.pending.reply(shape).map(|(found, awaited)| awaited.answer(found, code))))
     }
 }
 

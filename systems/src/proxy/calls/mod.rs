@@ -1,7 +1,7 @@
 //! Splits the traffic of a connection into calls, and gives each a name that is the same in every run, and reads
 //! from each reply which writes have taken effect.
 //!
-//! It only watches. Whatever it cannot understand becomes exchanges of bytes, and its memory is bounded.
+//! Only its `editor` changes any traffic. Whatever it cannot understand becomes exchanges of bytes, and its memory is bounded.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -9,32 +9,43 @@
 //! | `names` | removes values from names, and matches the names in campaigns |
 //! | `pending` | matches replies with their requests |
 //! | `effects` | writes, and the transactions in which they wait |
+//! | `editor` | replaces a request and its reply, so that the server refuses it |
 //! | `digest` | the hash that identifies a write |
+//! | `resends` | the writes that a server recognises when it gets them again |
 //! | `sql` | what the text of a statement says that its reply does not |
-//! | `amqp`, `http`, `mysql`, `postgres`, `redis` | one protocol each |
+//! | `amqp`, `http`, `http2`, `kafka`, `mongodb`, `mysql`, `postgres`, `redis` | one protocol each |
 
 mod amqp;
 mod digest;
+mod editor;
 mod effects;
 mod http;
+mod http2;
+mod kafka;
+mod mongodb;
 mod mysql;
 mod names;
 mod pending;
 mod pieces;
 mod postgres;
 mod redis;
+mod resends;
 mod sql;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use editor::Editor;
 pub(crate) use effects::{Effect, Write};
+pub(crate) use http::refusal as http_refusal;
 pub use names::is_named;
 
+use editor::Edge;
 use elenchus_core::application_call::UNKNOWN_PROTOCOL;
+use elenchus_core::call_fault::Action;
 use elenchus_host::redirect::protocol::{opens_mysql, opens_postgres, opens_redis};
 use pieces::{Piece, Pieces, Want};
 
-/// So many bytes tell the protocols apart.
+/// So many bytes tell the protocols apart, except MongoDB.
 const PREFIX_BYTES: usize = 8;
 /// The later exchanges of a connection share one name.
 const NUMBERED_EXCHANGES: usize = 8;
@@ -84,6 +95,12 @@ pub(crate) struct Message {
     pub effect: Effect,
     /// Only in a reply: the digest of its request, if that could have changed data.
     pub request: Option<u64>,
+    /// Only in a request: the errors with which a real server could answer it now.
+    pub refusals: Vec<Action>,
+    /// Only in a reply: the server has only asked for more, and the driver goes on with the same call.
+    pub is_interim: bool,
+    /// Whether its transaction takes jobs with `SKIP LOCKED`, and is still open. A rollback returns them to their queue.
+    pub holds_job: bool,
 }
 
 /// Where a message has ended.
@@ -103,13 +120,29 @@ struct Found {
     detail: String,
     effect: Effect,
     request: Option<u64>,
+    refusals: Vec<Action>,
+    is_interim: bool,
     /// How many bytes the decoder has taken since its end, because its effect was not known before.
     bytes_ago: usize,
 }
 
 impl Found {
     fn new(kind: Kind, name: String) -> Found {
-        Found { kind, name, detail: String::new(), effect: Effect::None, request: None, bytes_ago: 0 }
+        Found {
+            kind,
+            name,
+            detail: String::new(),
+            effect: Effect::None,
+            request: None,
+            refusals: Vec::new(),
+            is_interim: false,
+            bytes_ago: 0,
+        }
+    }
+
+    fn into_message(self, protocol: &'static str) -> Message {
+        let Found { kind, name, detail, effect, request, refusals, is_interim, bytes_ago: _ } = self;
+        Message { protocol, kind, name, detail, effect, request, refusals, is_interim, holds_job: false }
     }
 }
 
@@ -125,6 +158,22 @@ trait Decoder: Send {
 
     /// Takes that piece.
     fn take(&mut self, side: Side, piece: Piece<'_>) -> Decoded;
+
+    /// See [`Message::holds_job`].
+    fn holds_job(&self) -> bool {
+        false
+    }
+
+    /// Where the pieces that this side has sent end. The remaining methods serve only the [`Editor`].
+    fn edge(&self, _side: Side) -> Edge {
+        Edge::Unknown
+    }
+
+    /// Puts a stand-in in place of the request that it has just reported with this among its `refusals`.
+    fn refuse(&mut self, _action: Action, _request: &mut Vec<u8>) {}
+
+    /// Changes the message that it has just taken, if an earlier refusal calls for that.
+    fn rewrite(&mut self, _side: Side, _message: &mut Vec<u8>) {}
 }
 
 /// Watches both directions of one connection.
@@ -165,9 +214,14 @@ impl Conversation {
         match &mut self.state {
             State::New(prefix, first) if first.is_none_or(|first| first == side) => {
                 *first = Some(side);
-                let (used, rest) = bytes.split_at(bytes.len().min(PREFIX_BYTES - prefix.len()));
-                prefix.extend_from_slice(used);
-                if let Ok(prefix) = <[u8; PREFIX_BYTES]>::try_from(&prefix[..]) {
+                let mut rest = bytes;
+                while !is_whole_prefix(side, prefix)
+                    && let Some(byte) = rest.split_off_first()
+                {
+                    prefix.push(*byte);
+                }
+                if is_whole_prefix(side, prefix) {
+                    let prefix = std::mem::take(prefix);
                     let decoding = |decoder| State::Decoding {
                         decoder,
                         from_client: Pieces::default(),
@@ -202,13 +256,47 @@ impl Conversation {
             }
         }
     }
+
+    /// How many of these bytes belong to the next piece; at least one.
+    fn piece_length(&self, side: Side, bytes: &[u8]) -> usize {
+        let length = match &self.state {
+            State::New(prefix, _) => PREFIX_BYTES.saturating_sub(prefix.len()),
+            State::Decoding { decoder, from_client, from_server } => {
+                let pieces = if side == Side::Client { from_client } else { from_server };
+                pieces.end(decoder.want(side), bytes).unwrap_or(bytes.len())
+            }
+            State::Opaque { .. } => bytes.len(),
+        };
+        length.max(1).min(bytes.len())
+    }
+
+    fn edge(&self, side: Side) -> Edge {
+        let State::Decoding { decoder, from_client, from_server } = &self.state else { return Edge::Unknown };
+        let pieces = if side == Side::Client { from_client } else { from_server };
+        match decoder.edge(side) {
+            Edge::BetweenMessages if pieces.has_begun() => Edge::WithinMessage,
+            edge => edge,
+        }
+    }
+
+    fn decoder(&mut self) -> Option<&mut Box<dyn Decoder>> {
+        if let State::Decoding { decoder, .. } = &mut self.state { Some(decoder) } else { None }
+    }
 }
 
-fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
+fn is_whole_prefix(side: Side, prefix: &[u8]) -> bool {
+    let may_be_mongodb = side == Side::Client && mongodb::may_open(prefix);
+    prefix.len() >= if may_be_mongodb { mongodb::HEADER_BYTES } else { PREFIX_BYTES }
+}
+
+fn recognise(side: Side, prefix: &[u8]) -> Option<Box<dyn Decoder>> {
     Some(match side {
+        _ if http2::opens(side, prefix) => Box::new(http2::Http2::default()),
         Side::Server if opens_mysql(prefix) => Box::new(mysql::Mysql::default()),
         Side::Server => return None,
         Side::Client if prefix == amqp::HEADER => Box::new(amqp::Amqp::default()),
+        Side::Client if mongodb::opens(prefix) => Box::new(mongodb::MongoDb::default()),
+        Side::Client if kafka::opens(prefix) => Box::new(kafka::Kafka::default()),
         Side::Client if opens_postgres(prefix) => Box::new(postgres::Postgres::default()),
         Side::Client if opens_redis(prefix) => Box::new(redis::Redis::default()),
         Side::Client if http::is_request(prefix) => Box::new(http::Http::default()),
@@ -225,9 +313,11 @@ fn decode(
 ) -> Result<(), Undecodable> {
     let watched = bytes.len();
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
-        for Found { kind, name, detail, effect, request, bytes_ago } in decoder.take(side, piece)? {
-            let position = Position { unread: bytes.len().saturating_add(bytes_ago).min(watched) };
-            report(Message { protocol: decoder.protocol(), kind, name, detail, effect, request }, position);
+        for found in decoder.take(side, piece)? {
+            let position = Position { unread: bytes.len().saturating_add(found.bytes_ago).min(watched) };
+            let message =
+                Message { holds_job: decoder.holds_job(), ..found.into_message(decoder.protocol()) };
+            report(message, position);
         }
     }
     Ok(())
@@ -247,12 +337,5 @@ fn exchange(side: Side, number: usize) -> Message {
             (kind, name)
         }
     };
-    Message {
-        protocol: UNKNOWN_PROTOCOL,
-        kind,
-        name,
-        detail: String::new(),
-        effect: Effect::None,
-        request: None,
-    }
+    Found::new(kind, name).into_message(UNKNOWN_PROTOCOL)
 }

@@ -49,6 +49,10 @@ impl<T> Pending<T> {
         self.requests.front().map(|(_, awaited)| awaited)
     }
 
+    pub fn first_mut(&mut self) -> Option<&mut T> {
+        self.requests.front_mut().map(|(_, awaited)| awaited)
+    }
+
     pub fn last_mut(&mut self) -> Option<&mut T> {
         self.requests.back_mut().map(|(_, awaited)| awaited)
     }
@@ -57,6 +61,30 @@ impl<T> Pending<T> {
         let (name, awaited) = self.requests.pop_front()?;
         self.last = Some((name.clone(), shape));
         Some((Found::new(Kind::Reply(shape), name), awaited))
+    }
+}
+
+/// The same for a protocol in which a reply has the id of its request.
+pub(super) struct Unanswered<T>(HashMap<usize, T>);
+
+impl<T> Default for Unanswered<T> {
+    fn default() -> Self {
+        Unanswered(HashMap::new())
+    }
+}
+
+impl<T> Unanswered<T> {
+    pub fn add(&mut self, id: usize, request: T) -> Result<(), Undecodable> {
+        self.0.insert(id, request);
+        if self.0.len() > PENDING_MAX { Err(Undecodable) } else { Ok(()) }
+    }
+
+    pub fn get_mut(&mut self, id: usize) -> Option<&mut T> {
+        self.0.get_mut(&id)
+    }
+
+    pub fn remove(&mut self, id: usize) -> Option<T> {
+        self.0.remove(&id)
     }
 }
 
@@ -77,8 +105,8 @@ impl<Id: Eq + Hash, T> Prepared<Id, T> {
         self.0.insert(id, statement);
     }
 
-    pub fn remove(&mut self, id: &Id) {
-        self.0.remove(id);
+    pub fn remove(&mut self, id: &Id) -> Option<T> {
+        self.0.remove(id)
     }
 
     pub fn get(&self, id: &Id) -> Option<&T> {

@@ -42,12 +42,7 @@ impl Pieces {
             self.kept.clear();
         }
         let before = self.length.unwrap_or(0);
-        let end = match want {
-            Want::Until(last) => bytes.iter().position(|byte| *byte == last).map(|at| at + 1),
-            Want::Bytes(length) | Want::Skim(length) => {
-                Some(length.saturating_sub(before)).filter(|end| *end <= bytes.len())
-            }
-        };
+        let end = self.end(want, bytes);
         let (used, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
         *bytes = rest;
         self.keep(want, used);
@@ -59,6 +54,21 @@ impl Pieces {
         self.length = None;
         let overflow = self.overflow.take().map(|digest| digest.finish());
         Some(Piece { kept: &self.kept, length, overflow })
+    }
+
+    /// Where the piece ends in these bytes, if it does.
+    pub fn end(&self, want: Want, bytes: &[u8]) -> Option<usize> {
+        match want {
+            Want::Until(last) => bytes.iter().position(|byte| *byte == last).map(|at| at + 1),
+            Want::Bytes(length) | Want::Skim(length) => {
+                Some(length.saturating_sub(self.length.unwrap_or(0))).filter(|end| *end <= bytes.len())
+            }
+        }
+    }
+
+    /// Whether it has a part of the next piece.
+    pub fn has_begun(&self) -> bool {
+        self.length.is_some_and(|length| length > 0)
     }
 
     fn keep(&mut self, want: Want, bytes: &[u8]) {

@@ -27,6 +27,8 @@ use tokio::task::LocalSet;
 
 const INSTALL: &str = "/usr/bin/mariadb-install-db";
 const SERVER: &str = "/usr/sbin/mariadbd";
+/// [`INSTALL`] needs it, but it is in the package of the client.
+const PRINT_DEFAULTS: &str = "/usr/bin/my_print_defaults";
 
 /// A server that is shut down at the end of the test.
 struct Server {
@@ -53,8 +55,7 @@ impl Server {
 
     /// Starts it with the arguments that `prepare` returns for its directory; `None`: something is missing.
     fn start_with(prepare: impl FnOnce(&Path) -> Option<Vec<String>>) -> Option<Server> {
-        if !Path::new(SERVER).is_file() {
-            needs::skip("mariadb", &format!("{SERVER} is not there"));
+        if !needs::has_server("mariadb", &[SERVER, INSTALL, PRINT_DEFAULTS], "mysql") {
             return None;
         }
         let folder = TempDir::with_prefix("elenchus-my-").expect("a temporary directory");

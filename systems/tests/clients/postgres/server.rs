@@ -37,8 +37,8 @@ impl Server {
 
     /// Starts it with the arguments that `prepare` returns for the folder of its data; `None`: something is missing.
     pub fn start_with(prepare: impl FnOnce(&Path) -> Option<Vec<&str>>) -> Option<Server> {
-        if !Path::new(PROGRAMS).is_dir() {
-            needs::skip("postgres", &format!("{PROGRAMS} is not there"));
+        let programs = ["postgres", "initdb"].map(|name| Path::new(PROGRAMS).join(name));
+        if !needs::has_server("postgres", &programs, "postgres") {
             return None;
         }
         let folder = TempDir::with_prefix("elenchus-pg-").expect("a temporary directory");

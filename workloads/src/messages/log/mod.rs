@@ -23,7 +23,7 @@ pub(super) use generator::{FinalReads, Traffic};
 
 use crate::WorkloadSetup;
 use crate::recorded::{Findings, Op, Recorded, count, json};
-use elenchus_core::client::Extension;
+use elenchus_core::client::Capability;
 use elenchus_core::figure;
 use elenchus_core::history::History;
 
@@ -53,7 +53,7 @@ impl Settings {
 
     pub fn of(setup: &WorkloadSetup<'_>) -> Settings {
         Settings {
-            has_offsets: setup.extensions.contains(&Extension::Offsets),
+            has_offsets: setup.offered.contains(&Capability::Offsets),
             requires_recovery: setup.requires_recovery,
         }
     }

@@ -128,7 +128,7 @@ impl<'r, 'h> Log<'r, 'h> {
     }
 
     /// Frees the memory of [`Log::place`], for a caller that only has records.
-    pub fn keep_only_records(&mut self) {
+    pub(crate) fn keep_only_records(&mut self) {
         self.places = Places::default();
     }
 

@@ -33,7 +33,7 @@ use crate::recorded::json;
 use crate::{WorkloadKind, WorkloadSetup};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
-use elenchus_core::client::{Capability, Client, Extension};
+use elenchus_core::client::{Capability, Client};
 use elenchus_core::generator::Boxed;
 use elenchus_core::marker::Marker;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
@@ -48,7 +48,7 @@ pub(crate) static KIND: WorkloadKind<Topics> = WorkloadKind::new(
     Topics::new,
 )
 .options(&[&LOSS_TIMEOUT])
-.needing(Extension::Topics)
+.needing(Capability::Topics)
 .draining(drain_time)
 .properties(Properties { reads_all_it_wrote: true, ..Properties::DEFAULT });
 
@@ -69,7 +69,7 @@ impl Topics {
     fn new(setup: &WorkloadSetup<'_>) -> Topics {
         Topics {
             key: Value::str(&format!("{}/topics", setup.prefix)),
-            has_transactions: setup.extensions.contains(&Extension::TopicTransactions),
+            has_transactions: setup.offered.contains(&Capability::TopicTransactions),
             loss_timeout: setup.get(&LOSS_TIMEOUT).0,
         }
     }

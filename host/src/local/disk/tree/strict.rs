@@ -23,11 +23,11 @@ type Prepared = Option<(Change, String)>;
 
 impl Tree {
     /// Applies these rules from now on.
-    pub fn set_strictness(&mut self, strictness: Strictness) {
+    pub(crate) fn set_strictness(&mut self, strictness: Strictness) {
         self.strictness = strictness;
     }
 
-    pub fn miss_whole_syncs(&mut self) {
+    pub(crate) fn miss_whole_syncs(&mut self) {
         self.misses_whole_syncs = true;
     }
 
@@ -35,24 +35,24 @@ impl Tree {
         !self.strictness.is_lenient()
     }
 
-    pub fn sync_names(&mut self) {
+    pub(crate) fn sync_names(&mut self) {
         self.names.keep_all();
     }
 
     /// What it has lost since the last call, beyond what the usual tree loses.
-    pub fn take_undone(&mut self) -> Vec<Undone> {
+    pub(crate) fn take_undone(&mut self) -> Vec<Undone> {
         std::mem::take(&mut self.undone)
     }
 
     /// A new handle for an open file. Later ones are larger.
-    pub fn open_handle(&mut self) -> u64 {
+    pub(crate) fn open_handle(&mut self) -> u64 {
         self.handles += 1;
         self.handles
     }
 
     /// Drops the dirty pages of a file whose sync has failed. Its size stays (Rebello et al., "Can Applications Recover
     /// from fsync Failures?", ATC 2020, section 3.3).
-    pub fn fail_sync(&mut self, inode: u64, handle: u64) -> io::Result<()> {
+    pub(crate) fn fail_sync(&mut self, inode: u64, handle: u64) -> io::Result<()> {
         if !self.is_strict() || self.node(inode)?.unsynced.bytes() == 0 {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Tree {
     }
 
     /// Linux reports a failed writeback once to each descriptor that was open, since any may have written the pages.
-    pub fn report_failed_sync(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
+    pub(crate) fn report_failed_sync(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
         match &mut self.node_mut(inode)?.failed_sync {
             Some(failed) if handle <= failed.last_handle && !failed.told.contains(&handle) => {
                 failed.told.push(handle);

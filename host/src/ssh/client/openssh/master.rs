@@ -4,10 +4,10 @@
 //! ends. So a hardware key is touched once for each trial, and a bastion that limits new connections sees few.
 
 use super::process::{self, detached};
+use crate::bounded::Streams;
 use crate::shell::quoted;
 use crate::ssh::client::bridge::STDERR_MAX;
 use crate::ssh::client::error::{AttemptError, Deadline, local_error};
-use crate::ssh::client::transport::Streams;
 use crate::ssh::client::{Access, EndReason, Output, SshCause};
 use std::collections::BTreeMap;
 use std::fs::{self, File};

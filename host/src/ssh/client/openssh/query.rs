@@ -2,10 +2,10 @@
 
 use super::OpenSsh;
 use super::process::{self, detached};
+use crate::bounded::Streams;
 use crate::ssh::client::access::{Lookup, fill_placeholders};
 use crate::ssh::client::config::HostConfig;
 use crate::ssh::client::error::Deadline;
-use crate::ssh::client::transport::Streams;
 use crate::ssh::client::{AccessError, LocalUser, Settings, Trust};
 use elenchus_core::host::destination::Destination;
 use std::collections::BTreeMap;

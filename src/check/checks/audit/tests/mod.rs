@@ -126,7 +126,7 @@ impl Story {
         let earlier = Vec::from_iter(Crashes::has_any(&history).then_some(exits));
         let outline = Outline::of(&history, &plan.trials[0]);
         let trial = RecordedTrial::read(folder, &plan.trials[0], Some(outline), Duration::MAX).unwrap();
-        let verdicts = crate::check::conclude::with_check(failures, &trial, earlier);
+        let verdicts = crate::check::conclude::with_node_failures(&trial, earlier);
         verdicts.into_iter().find(|verdict| verdict.checker == checker).unwrap()
     }
 

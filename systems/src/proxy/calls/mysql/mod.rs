@@ -1,15 +1,21 @@
 //! MySQL and MariaDB: text and prepared statements (<https://mariadb.com/kb/en/clientserver-protocol/>).
 //!
-//! This file finds the packets, and reads the client's. `replies` reads the server's.
+//! This file finds the packets, and reads the client's. `replies` reads the server's, and `refusals` answers a
+//! statement with an error.
 
 mod parameters;
+mod refusals;
 mod replies;
 
 use super::digest::Digest;
+use super::editor::Edge;
 use super::pending::{Pending, Prepared};
 use super::pieces::{Piece, Want};
 use super::sql::{Dialect, Query};
-use super::{Decoded, Decoder, Side, Undecodable};
+use super::{Decoded, Decoder, Found, Side, Undecodable};
+use elenchus_core::call_fault::Action;
+use parameters::Parameters;
+use refusals::{Refusals, Types};
 use replies::Replies;
 
 const HEADER_BYTES: usize = 4;
@@ -52,8 +58,11 @@ pub(super) struct Mysql {
     capabilities: Option<u32>,
     prepared: Prepared<StatementId, Statement>,
     /// The long parameters that the client has sent ahead of the next execution.
-    long_data: Digest,
+    long_data: Option<Digest>,
     replies: Replies,
+    refusals: Refusals,
+    /// What the client gets instead of the server's last packet.
+    replacement: Option<Vec<u8>>,
     pending: Pending<Awaited>,
 }
 
@@ -70,6 +79,9 @@ impl Mysql {
     fn request(&mut self, header: Header, body: Piece<'_>) -> Decoded {
         const LONG_DATA_HEADER_BYTES: usize = 6;
         let sql = |text: &[u8]| Query::parse(text, body.overflow, Dialect::Mysql);
+        // A stand-in would leave long parameters behind in the server. Its reply must also be the next one.
+        let is_replaceable = self.long_data.is_none() && self.pending.first().is_none();
+        self.refusals.types = None;
         let query = match body.kept {
             _ if header.sequence != 0 => return Ok(Vec::new()),
             // With the capability for query attributes, their number and a 1 precede the text.
@@ -84,39 +96,62 @@ impl Mysql {
             [0x1f, ..] => return Ok(vec![self.pending.request("reset".into(), Awaited::Reset)?]),
             // Sending a long parameter, closing a statement and quitting have no reply.
             [0x18, rest @ ..] => {
-                self.long_data.extend(rest.get(LONG_DATA_HEADER_BYTES..).unwrap_or_default());
-                self.long_data.overflow(body.overflow);
+                let long_data = self.long_data.get_or_insert_default();
+                long_data.extend(rest.get(LONG_DATA_HEADER_BYTES..).unwrap_or_default());
+                long_data.overflow(body.overflow);
                 return Ok(Vec::new());
             }
             [0x19, id @ ..] => {
-                id.first_chunk().into_iter().for_each(|id| self.prepared.remove(id));
+                id.first_chunk().into_iter().for_each(|id| _ = self.prepared.remove(id));
                 return Ok(Vec::new());
             }
             [] | [0x01, ..] => return Ok(Vec::new()),
             [command, ..] => Query::named(&format!("command {command}")),
         };
-        Ok(vec![self.pending.statement(query.name.clone(), Awaited::Result(query))?])
+        let transaction = &mut self.replies.transaction;
+        transaction.holds_job |= query.takes_jobs;
+        let refusals =
+            if is_replaceable { refusals::possible(&query, transaction.has_writes()) } else { Vec::new() };
+        Ok(vec![Found { refusals, ..self.pending.statement(query.name.clone(), Awaited::Result(query))? }])
+    }
+
+    fn reply(&mut self, header: Header, body: &[u8]) -> Option<Found> {
+        let error = self.refusals.error.take_if(|_| header.sequence == 1);
+        self.replacement = error.map(|error| refusals::packet(header.sequence, error));
+        self.replies.take(header, error.unwrap_or(body), &mut self.pending, &mut self.prepared)
+    }
+
+    fn has_attributes(&self) -> bool {
+        self.capabilities.is_some_and(|all| all & QUERY_ATTRIBUTES != 0)
     }
 
     fn prepare(&mut self, query: Query) -> Decoded {
         let mut unnamed = query.clone();
         unnamed.name = Query::unknown().name;
         self.prepared.add(LAST_PREPARED, Statement { query: unnamed, parameters: None });
-        Ok(vec![self.pending.request(format!("prepare {}", query.name), Awaited::Id(query))?])
+        self.replies.transaction.holds_job |= query.takes_jobs;
+        Ok(vec![self.pending.request(query.preparation().name, Awaited::Id(query))?])
     }
 
     fn execution(&mut self, body: Piece<'_>) -> Result<Query, Undecodable> {
         const EXECUTE: u8 = 0x17;
         let (id, arguments) = body.kept[1..].split_first_chunk().ok_or(Undecodable)?;
-        let mut digest = std::mem::take(&mut self.long_data);
+        let mut digest = self.long_data.take().unwrap_or_default();
         let Some(statement) = self.prepared.get(id) else { return Ok(Query::unknown()) };
-        let has_attributes = self.capabilities.is_some_and(|all| all & QUERY_ATTRIBUTES != 0);
-        let values = match statement.parameters {
+        let parameters = match statement.parameters {
             Some(0) => return Ok(statement.query.clone()),
-            Some(count) if body.kept[0] == EXECUTE => parameters::values(arguments, count, has_attributes),
+            Some(count) if body.kept[0] == EXECUTE => {
+                parameters::read(arguments, count, self.has_attributes())
+            }
             _ => None,
         };
-        values.unwrap_or([arguments, &[]]).iter().for_each(|part| digest.field(part));
+        let mut parts = [arguments, &[]];
+        if let Some(Parameters { nulls, types, values }) = parameters {
+            let at = body.kept.len() - values.len() - types.len();
+            self.refusals.types = Some(Types { statement: *id, at, bytes: types.to_vec() });
+            parts = [nulls, values];
+        }
+        parts.iter().for_each(|part| digest.field(part));
         digest.overflow(body.overflow);
         Ok(statement.query.clone().with_parameters(Some(digest.finish())))
     }
@@ -125,6 +160,10 @@ impl Mysql {
 impl Decoder for Mysql {
     fn protocol(&self) -> &'static str {
         "mysql"
+    }
+
+    fn holds_job(&self) -> bool {
+        self.replies.transaction.holds_job
     }
 
     fn want(&self, side: Side) -> Want {
@@ -137,9 +176,7 @@ impl Decoder for Mysql {
     fn take(&mut self, side: Side, piece: Piece<'_>) -> Decoded {
         let next = if side == Side::Client { &mut self.from_client } else { &mut self.from_server };
         match (next.take(), piece.kept) {
-            (Some(header), body) if side == Side::Server => {
-                Ok(Vec::from_iter(self.replies.take(header, body, &mut self.pending, &mut self.prepared)))
-            }
+            (Some(header), body) if side == Side::Server => Ok(Vec::from_iter(self.reply(header, body))),
             (Some(_), body) if self.capabilities.is_none() => self.log_in(body),
             (Some(header), _) => self.request(header, piece),
             (None, &[low, middle, high, sequence]) => {
@@ -148,6 +185,26 @@ impl Decoder for Mysql {
                 Ok(Vec::new())
             }
             (None, _) => Err(Undecodable),
+        }
+    }
+
+    fn edge(&self, side: Side) -> Edge {
+        let header = if side == Side::Client { self.from_client } else { self.from_server };
+        if header.is_some() { Edge::WithinMessage } else { Edge::BetweenMessages }
+    }
+
+    fn refuse(&mut self, action: Action, request: &mut Vec<u8>) {
+        if let Some(Awaited::Result(query)) = self.pending.first() {
+            let has_attributes = self.has_attributes();
+            *request = self.refusals.refuse(action, query, has_attributes);
+        }
+    }
+
+    fn rewrite(&mut self, side: Side, message: &mut Vec<u8>) {
+        if side == Side::Client {
+            self.refusals.restore_types(message);
+        } else if let Some(replacement) = self.replacement.take() {
+            *message = replacement;
         }
     }
 }

@@ -49,7 +49,7 @@ struct Reply {
 #[derive(Default)]
 pub(super) struct Replies {
     current: Reply,
-    transaction: Transaction,
+    pub transaction: Transaction,
 }
 
 impl Replies {

@@ -1,14 +1,19 @@
 //! PostgreSQL: simple and extended queries (<https://www.postgresql.org/docs/current/protocol-flow.html>).
 //!
 //! This file finds the messages. `requests` groups the client's into calls, and `replies` reads the server's.
+//! `refusals` answers a statement with an error.
 
+mod refusals;
 mod replies;
 mod requests;
 
+use super::editor::Edge;
 use super::pending::Pending;
 use super::pieces::{Piece, Want, big_endian};
 use super::sql::Query;
 use super::{Decoded, Decoder, Found, Kind, Side, Undecodable};
+use elenchus_core::call_fault::Action;
+use refusals::{Error, Refusal, Session};
 use replies::Replies;
 use requests::Requests;
 
@@ -35,6 +40,7 @@ enum End {
 struct Awaited {
     end: End,
     query: Query,
+    refusal: Option<Box<Refusal>>,
 }
 
 /// A message whose header has been read.
@@ -76,6 +82,11 @@ pub(super) struct Postgres {
     requests: Requests,
     replies: Replies,
     pending: Pending<Awaited>,
+    session: Session,
+    /// What a conflict at the last request would be.
+    conflict: Option<Error>,
+    /// What the client gets instead of the server's last message.
+    replacement: Option<Vec<u8>>,
 }
 
 impl Postgres {
@@ -101,9 +112,7 @@ impl Postgres {
                 frame.ids.push(id(piece.kept));
                 frame
             }
-            Some(frame) => {
-                return self.requests.take(frame, piece, &mut self.replies.copy, &mut self.pending);
-            }
+            Some(frame) => return self.request(frame, piece),
             None if !self.has_started => Frame::new(0, piece.kept)?,
             None => Frame::new(piece.kept[0], &piece.kept[1..])?,
         };
@@ -111,9 +120,41 @@ impl Postgres {
         Ok(Vec::new())
     }
 
+    fn request(&mut self, frame: Frame, body: Piece<'_>) -> Decoded {
+        // Only then does the editor hold the call's `Query` or `Execute`, and nothing before it.
+        let is_replaceable = self.requests.is_executing() != (frame.tag == b'Q');
+        let mut found = self.requests.take(frame, body, &mut self.replies.copy, &mut self.pending)?;
+        if let (Some(last), Some(Awaited { query, .. })) = (found.last_mut(), self.pending.last_mut()) {
+            if is_replaceable {
+                last.refusals = self.session.refusals(query);
+                self.conflict = Some(self.session.conflict());
+            }
+            self.session.note_query(query);
+            self.replies.transaction.holds_job |= query.takes_jobs;
+        }
+        Ok(found)
+    }
+
+    fn reply(&mut self, tag: u8, body: Piece<'_>) -> Vec<Found> {
+        if let Some(Awaited { refusal, .. }) = self.pending.first_mut() {
+            self.replacement = refusal.as_mut().and_then(|refusal| refusal.replacement(tag));
+            if tag == b'E' {
+                *refusal = None;
+            } else if self.replacement.is_some() {
+                // The client does not see what the stand-in does before it fails.
+                return Vec::new();
+            }
+        }
+        let found = self.replies.take(tag, body, &mut self.pending);
+        if tag == b'Z' && self.pending.first().is_none() {
+            self.session.note_status(body.kept);
+        }
+        found
+    }
+
     fn take_from_server(&mut self, piece: Piece<'_>) -> Decoded {
         match self.from_server.take() {
-            Some(frame) => return Ok(self.replies.take(frame.tag, piece, &mut self.pending)),
+            Some(frame) => return Ok(self.reply(frame.tag, piece)),
             None if piece.kept == b"N" => self.awaits_encryption = false,
             None => {
                 self.has_answered = true;
@@ -127,6 +168,10 @@ impl Postgres {
 impl Decoder for Postgres {
     fn protocol(&self) -> &'static str {
         "postgres"
+    }
+
+    fn holds_job(&self) -> bool {
+        self.replies.transaction.holds_job
     }
 
     fn want(&self, side: Side) -> Want {
@@ -145,6 +190,33 @@ impl Decoder for Postgres {
         match side {
             Side::Client => self.take_from_client(piece),
             Side::Server => self.take_from_server(piece),
+        }
+    }
+
+    fn edge(&self, side: Side) -> Edge {
+        match side {
+            // After the request for TLS, the bytes may be no messages.
+            _ if !self.has_started => Edge::Unknown,
+            Side::Client if self.from_client.is_some() || self.requests.is_executing() => Edge::WithinMessage,
+            Side::Server if self.from_server.is_some() => Edge::WithinMessage,
+            _ => Edge::BetweenMessages,
+        }
+    }
+
+    fn refuse(&mut self, action: Action, request: &mut Vec<u8>) {
+        let (Some(awaited), Some(conflict)) = (self.pending.last_mut(), self.conflict.take()) else { return };
+        let error = if action == Action::Conflict {
+            conflict
+        } else {
+            self.session.forget_write();
+            Error::read_only(&awaited.query)
+        };
+        awaited.refusal = Some(Box::new(Refusal::new(error, &awaited.query, request)));
+    }
+
+    fn rewrite(&mut self, side: Side, message: &mut Vec<u8>) {
+        if let Some(replacement) = self.replacement.take_if(|_| side == Side::Server) {
+            *message = replacement;
         }
     }
 }

@@ -46,7 +46,7 @@ pub(super) struct Replies {
     /// How many of those belong to transactions that `COMMIT` or `ROLLBACK` has ended.
     settled: usize,
     received: usize,
-    transaction: Transaction,
+    pub transaction: Transaction,
     /// Whether there was an error since the last `ReadyForQuery`.
     has_failed: bool,
 }
@@ -60,7 +60,7 @@ impl Replies {
         if tag == b'A' {
             return Vec::from_iter(notification(body.kept));
         }
-        let Some(Awaited { end, query }) = pending.first() else { return Vec::new() };
+        let Some(Awaited { end, query, .. }) = pending.first() else { return Vec::new() };
         let end = *end;
         self.note(tag, body.kept, query);
         let last_tags: &[u8] = match end {

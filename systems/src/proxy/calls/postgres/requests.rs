@@ -29,6 +29,11 @@ pub(super) struct Requests {
 }
 
 impl Requests {
+    /// Whether the last message is an `Execute`, whose call the next message completes.
+    pub fn is_executing(&self) -> bool {
+        matches!(self.open, Some((_, b'E')))
+    }
+
     pub fn take(
         &mut self,
         frame: Frame,
@@ -72,7 +77,7 @@ impl Requests {
             }
             b'P' => {
                 let query = text();
-                self.open = Some((Query::named(&format!("prepare {}", query.name)), tag));
+                self.open = Some((query.preparation(), tag));
                 self.prepared.add(frame.ids.pop()?, query);
             }
             b'B' => {
@@ -80,7 +85,7 @@ impl Requests {
                 self.open = Some((query.with_parameters(parameters(body)), tag));
             }
             b'D' | b'E' => self.open.get_or_insert_with(|| (Query::named("fetch"), tag)).1 = tag,
-            b'C' => self.prepared.remove(&id(body.kept.strip_prefix(b"S")?)),
+            b'C' => _ = self.prepared.remove(&id(body.kept.strip_prefix(b"S")?)),
             b'd' => {
                 self.copied.extend(body.kept);
                 self.copied.overflow(body.overflow);
@@ -96,7 +101,7 @@ impl Requests {
 }
 
 pub(super) fn send(query: Query, end: End, pending: &mut Pending<Awaited>) -> Result<Found, Undecodable> {
-    pending.statement(query.name.clone(), Awaited { end, query })
+    pending.statement(query.name.clone(), Awaited { end, query, refusal: None })
 }
 
 /// The digest of the values in `Bind`, if it has any. A driver may change the formats around them once it prepares.

@@ -83,6 +83,7 @@ pub(super) struct Command {
     writing: Option<(Rule, u64)>,
     /// The hash of its script.
     script: Option<String>,
+    is_publication: bool,
 }
 
 impl Command {
@@ -101,7 +102,16 @@ impl Command {
         };
         let name = name(&verb, words, script.as_deref());
         let writing = rule(&verb, words).map(|rule| (rule, digest(&verb, value, script.as_deref())));
-        Some((name, Command { writing, script }))
+        Some((name, Command { writing, script, is_publication: verb.ends_with("PUBLISH") }))
+    }
+
+    /// Whether a replica would refuse it.
+    pub fn needs_primary(&self) -> bool {
+        self.writing.is_some() && !self.is_publication && !self.has_read_only_script()
+    }
+
+    fn has_read_only_script(&self) -> bool {
+        self.script.as_deref().and_then(scripts::known).is_some_and(|script| !script.can_write)
     }
 
     /// `None` unless it can write.
@@ -123,9 +133,7 @@ impl Command {
             Sign::NotNull | Sign::Popped => reply.count > 0,
             Sign::PositiveNumber => reply.has_positive_number,
             Sign::Claimed => reply.count > 1,
-            Sign::Script => {
-                self.script.as_deref().and_then(scripts::known).is_none_or(|script| script.can_write)
-            }
+            Sign::Script => !self.has_read_only_script(),
         };
         if !has_written {
             return None;

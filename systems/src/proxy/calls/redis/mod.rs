@@ -7,16 +7,19 @@ mod commands;
 mod reader;
 mod scripts;
 
+use super::editor::Edge;
 use super::pending::Pending;
 use super::pieces::{Piece, Want};
 use super::{Decoded, Decoder, Effect, Found, Kind, Shape, Side, Undecodable, names};
 use commands::Command;
+use elenchus_core::call_fault::Action;
 use reader::{ITEMS_MAX, Reader, Reading, Value};
 
 /// How many different commands of a transaction are in its name.
 const QUEUED_MAX: usize = 16;
 /// The first words of what a subscriber receives in RESP2.
 const PUSHES: [&[u8]; 3] = [b"message", b"pmessage", b"smessage"];
+const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
 
 /// What a reply means.
 enum Awaited {
@@ -27,6 +30,8 @@ enum Awaited {
     Transaction(Vec<Command>),
     /// One confirmation for each channel.
     Subscription,
+    /// The reply to a stand-in, instead of which the client gets this error.
+    Refusal(String),
 }
 
 impl Awaited {
@@ -35,9 +40,17 @@ impl Awaited {
         let detail = match self {
             Awaited::Result(command) => command.detail(),
             Awaited::Transaction(commands) => commands.iter().find_map(Command::detail),
-            Awaited::Queueing | Awaited::Subscription => None,
+            Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => None,
         };
         detail.unwrap_or_default()
+    }
+
+    fn needs_primary(&self) -> bool {
+        match self {
+            Awaited::Result(command) => command.needs_primary(),
+            Awaited::Transaction(commands) => commands.iter().any(Command::needs_primary),
+            Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => false,
+        }
     }
 
     fn effect(&self, call: &str, reply: &Value) -> Effect {
@@ -49,7 +62,9 @@ impl Awaited {
                 .zip(&reply.items)
                 .filter_map(|(command, item)| command.write(call, item))
                 .collect(),
-            Awaited::Transaction(_) | Awaited::Queueing | Awaited::Subscription => Vec::new(),
+            Awaited::Transaction(_) | Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => {
+                Vec::new()
+            }
         })
     }
 }
@@ -99,16 +114,23 @@ pub(super) struct Redis {
     transaction: Option<Queued>,
     answering: Answering,
     has_subscribed: bool,
+    /// What the client gets instead of the server's last value.
+    replacement: Option<String>,
 }
 
 impl Redis {
     fn request(&mut self, value: &Value) -> Decoded {
         let (name, command) = Command::read(value).ok_or(Undecodable)?;
         let is_answered = self.answering.advance(&value.words);
+        let is_refusable = is_answered && name != "DISCARD";
         let (name, awaited) = self.call(name, command);
+        let refusals =
+            if is_refusable && awaited.needs_primary() { vec![Action::ReadOnly] } else { Vec::new() };
         let found = match awaited {
             Awaited::Queueing => Vec::new(),
-            _ => vec![Found { detail: awaited.detail(), ..Found::new(Kind::Request, name.clone()) }],
+            _ => {
+                vec![Found { detail: awaited.detail(), refusals, ..Found::new(Kind::Request, name.clone()) }]
+            }
         };
         if is_answered {
             self.pending.expect(name, awaited)?;
@@ -155,17 +177,23 @@ impl Redis {
         }
         let shape = match value.tag {
             Some(b'-' | b'!') => Shape::Error,
+            _ if matches!(self.pending.first()?, Awaited::Refusal(_)) => Shape::Error,
             _ if value.has_content => Shape::Value,
             _ => Shape::Empty,
         };
         match self.pending.reply(shape)? {
             (_, Awaited::Queueing) => None,
+            (found, Awaited::Refusal(error)) => {
+                self.replacement = Some(error);
+                Some(found)
+            }
             (found, awaited) => {
                 let request = if let Awaited::Result(command) = &awaited { command.digest() } else { None };
                 Some(Found {
                     detail: awaited.detail(),
                     effect: awaited.effect(&found.name, value),
                     request,
+                    is_interim: value.asks_for_script,
                     ..found
                 })
             }
@@ -193,5 +221,29 @@ impl Decoder for Redis {
         };
         let value = self.from_server.take(piece, reading)?;
         Ok(Vec::from_iter(value.and_then(|value| self.reply(&value))))
+    }
+
+    fn edge(&self, side: Side) -> Edge {
+        let reader = if side == Side::Client { &self.from_client } else { &self.from_server };
+        if reader.is_within_value() { Edge::WithinMessage } else { Edge::BetweenMessages }
+    }
+
+    fn refuse(&mut self, _action: Action, request: &mut Vec<u8>) {
+        let Some(awaited) = self.pending.last_mut() else { return };
+        let (stand_in, error) = match awaited {
+            // This is how a server answers that was demoted after it had queued the commands.
+            Awaited::Transaction(_) => {
+                ("DISCARD", format!("EXECABORT Transaction discarded because of: {READ_ONLY}"))
+            }
+            _ => ("PING", READ_ONLY.to_owned()),
+        };
+        *request = format!("*1\r\n${}\r\n{stand_in}\r\n", stand_in.len()).into();
+        *awaited = Awaited::Refusal(error);
+    }
+
+    fn rewrite(&mut self, side: Side, message: &mut Vec<u8>) {
+        if let Some(error) = self.replacement.take_if(|_| side == Side::Server) {
+            *message = format!("-{error}\r\n").into();
+        }
     }
 }

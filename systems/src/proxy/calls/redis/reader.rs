@@ -19,6 +19,8 @@ pub(super) struct Value {
     pub words: Vec<Vec<u8>>,
     /// Whether it has anything but empty strings, zeros and nulls.
     pub has_content: bool,
+    /// Whether it is the error by which the server asks for the text of a script.
+    pub asks_for_script: bool,
     /// For a command, without its verb and its first argument. For the reply to `EXEC`, `items` has it instead.
     pub summary: Summary,
     pub items: Vec<Summary>,
@@ -58,6 +60,10 @@ impl Reader {
         self.string.map_or(Want::Until(b'\n'), |length| Want::Bytes(length.saturating_add(LINE_END)))
     }
 
+    pub fn is_within_value(&self) -> bool {
+        self.value.tag.is_some()
+    }
+
     /// Returns the value that this piece completes.
     pub fn take(&mut self, piece: Piece<'_>, reading: Reading) -> Result<Option<Value>, Undecodable> {
         if let Some(length) = self.string.take() {
@@ -65,6 +71,7 @@ impl Reader {
             return Ok(self.end_item(reading));
         }
         let (&tag, line) = piece.kept.trim_ascii_end().split_first().ok_or(Undecodable)?;
+        self.value.asks_for_script = self.value.tag.is_none() && piece.kept.starts_with(b"-NOSCRIPT");
         self.value.tag.get_or_insert(tag);
         self.value.summary.is_error |= matches!(tag, b'-' | b'!');
         let count = || str::from_utf8(line).ok()?.parse::<u32>().ok().map(|count| count as usize);

@@ -1,8 +1,10 @@
 //! What the text of a query says that the server's reply does not: savepoints, writes inside `WITH`, and idempotence.
 
 mod idempotence;
+mod isolation;
 mod tokens;
 
+pub(super) use isolation::{Isolation, Scope};
 pub(super) use tokens::{Dialect, Token, tokens};
 
 use super::digest::Digest;
@@ -34,6 +36,9 @@ struct Statement {
     digest: u64,
     is_idempotent: bool,
     is_pop: bool,
+    /// Whether it is a read that waits for the locks of its rows.
+    is_locking_read: bool,
+    isolation: Option<(Scope, Isolation)>,
 }
 
 /// The text of a request, which may have several statements, and the digest of its parameters.
@@ -42,6 +47,8 @@ pub(super) struct Query {
     pub name: String,
     statements: Arc<[Statement]>,
     parameters: Option<u64>,
+    /// Whether it takes jobs from a queue, or prepares to.
+    pub takes_jobs: bool,
 }
 
 impl Query {
@@ -55,12 +62,23 @@ impl Query {
         if let Some((last, overflow)) = statements.last_mut().zip(overflow) {
             last.digest = Digest::of_all(&[last.digest, overflow]);
         }
-        Query { name: names::statement(text, dialect), statements: statements.into(), parameters: None }
+        let takes_jobs = statements.iter().any(|statement| statement.is_pop);
+        Query {
+            name: names::statement(text, dialect),
+            statements: statements.into(),
+            parameters: None,
+            takes_jobs,
+        }
     }
 
     /// A request without a known text. It is never reported as a write, since nothing would tell it from others.
     pub fn named(name: &str) -> Query {
-        Query { name: name.into(), statements: Arc::default(), parameters: None }
+        Query { name: name.into(), statements: Arc::default(), parameters: None, takes_jobs: false }
+    }
+
+    /// The request that only prepares this one.
+    pub fn preparation(&self) -> Query {
+        Query { takes_jobs: self.takes_jobs, ..Query::named(&format!("prepare {}", self.name)) }
     }
 
     /// A prepared statement whose text has not been seen, or has been forgotten.
@@ -82,6 +100,16 @@ impl Query {
         self.statements.get(position).is_some_and(|statement| statement.is_pop)
     }
 
+    /// Whether its first statement writes or locks rows.
+    pub fn takes_locks(&self) -> bool {
+        self.statements.first().is_some_and(|first| first.role == Role::Write || first.is_locking_read)
+    }
+
+    /// The role of each statement, and the isolation level that it sets.
+    pub fn steps(&self) -> impl Iterator<Item = (Role, Option<(Scope, Isolation)>)> {
+        self.statements.iter().map(|statement| (statement.role, statement.isolation))
+    }
+
     /// Whether it is a single statement that neither writes nor controls a transaction.
     pub fn is_plain(&self) -> bool {
         self.statements.len() <= 1 && self.role(0) == Role::Other
@@ -101,13 +129,19 @@ impl Statement {
     fn of(words: &[&[u8]]) -> Statement {
         let mut digest = Digest::default();
         words.iter().for_each(|word| digest.field(word));
+        let has_pair = |first: &str, seconds: &[&str]| {
+            words.windows(2).any(|pair| is_among(pair[0], &[first]) && is_among(pair[1], seconds))
+        };
+        let is_pop = has_pair("SKIP", &["LOCKED"]);
+        let is_read = words.first().is_some_and(|verb| is_among(verb, &["SELECT", "WITH"]));
+        let waits = !is_pop && !words.iter().any(|word| is_among(word, &["NOWAIT"]));
         Statement {
             role: role(words),
             digest: digest.finish(),
             is_idempotent: idempotence::is_idempotent(words),
-            is_pop: words
-                .windows(2)
-                .any(|pair| is_among(pair[0], &["SKIP"]) && is_among(pair[1], &["LOCKED"])),
+            is_pop,
+            is_locking_read: is_read && waits && has_pair("FOR", &["UPDATE", "SHARE"]),
+            isolation: isolation::set_by(words),
         }
     }
 }

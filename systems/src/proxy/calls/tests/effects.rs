@@ -1,7 +1,7 @@
 //! Which replies confirm writes, and which writes are the same.
 //!
 //! In an expected effect, each distinct write is a letter, in the order in which they first take effect. A capital letter
-//! is an idempotent write, `open` is one that is not committed yet, and `-` is no effect.
+//! is an idempotent write, `open` is one that is not committed yet, `?` may be one, and `-` is no effect.
 
 use super::super::Side::{Client, Server};
 use super::super::sql::{Dialect, Query};
@@ -32,7 +32,7 @@ impl Case {
     }
 }
 
-fn effects(turns: &Turns, size: impl FnMut() -> usize) -> Vec<String> {
+pub(super) fn effects(turns: &Turns, size: impl FnMut() -> usize) -> Vec<String> {
     let mut digests = Vec::new();
     let mut letter = |digest: u64, is_idempotent: bool| {
         if !digests.contains(&digest) {
@@ -44,6 +44,7 @@ fn effects(turns: &Turns, size: impl FnMut() -> usize) -> Vec<String> {
     let replies = messages(turns, size).into_iter().filter(|message| matches!(message.kind, Kind::Reply(_)));
     let shown = replies.map(|reply| match reply.effect {
         Effect::None => "-".into(),
+        Effect::Unknown => "?".into(),
         Effect::Uncommitted => "open".into(),
         Effect::Committed(writes) => {
             writes.iter().map(|write| letter(write.digest, write.is_idempotent)).collect()

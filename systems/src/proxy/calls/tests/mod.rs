@@ -1,5 +1,9 @@
 mod effects;
+mod http2;
+mod kafka;
+mod mongodb;
 mod naming;
+mod refusals;
 
 use super::Side::{Client, Server};
 use super::{Conversation, Kind, Message, Side};
@@ -257,8 +261,8 @@ fn http() -> (Turns, &'static [&'static str]) {
     (turns, expected)
 }
 
-fn samples() -> [(Turns, &'static [&'static str]); 5] {
-    [redis(), postgres(), mysql(), amqp(), http()]
+fn samples() -> [(Turns, &'static [&'static str]); 8] {
+    [redis(), postgres(), mysql(), amqp(), http(), http2::sample(), kafka::sample(), mongodb::sample()]
 }
 
 #[test]
@@ -304,6 +308,9 @@ fn damaged_and_arbitrary_bytes_give_short_printable_names() {
                 if rng.chance(1, 20) {
                     *side = *rng.pick(&[Client, Server]);
                 }
+            }
+            if seed % 3 == 0 {
+                refusals::refuse_all(&damaged);
             }
             for name in decoded(&damaged, || rng.between(1, 100) as usize) {
                 assert!(

@@ -20,3 +20,15 @@ test("lost connection", async () => {
 test("programming error", () => {
   shop.total({});
 });
+
+test("server error", () => {
+  expect(shop.checkout().status).toBe(200);
+});
+
+test("wrong amount", () => {
+  expect(500).toBe(400);
+});
+
+test("driver timeout", () => shop.nextOrder());
+
+test("own timer", () => shop.reserve());

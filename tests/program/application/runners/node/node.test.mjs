@@ -1,5 +1,7 @@
 // One test for each outcome that Elenchus must tell apart under node:test.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { beforeEach, test } from "node:test";
 import shop from "./shop.js";
 
@@ -22,3 +24,19 @@ test("lost connection", async () => {
 test("programming error", () => {
   shop.total({});
 });
+
+test("server error", async (t) => {
+  const server = createServer((_, response) => response.writeHead(shop.checkout().status).end());
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const response = await fetch(`http://127.0.0.1:${server.address().port}`);
+  assert.ok(response.ok, `the shop answered ${response.status}`);
+});
+
+test("wrong amount", () => {
+  assert.equal(500, 400, "the status is 503, not 200");
+});
+
+test("driver timeout", () => shop.nextOrder());
+
+test("own timer", () => shop.reserve());

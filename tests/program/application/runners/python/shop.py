@@ -20,3 +20,8 @@ def count(client: redis.Redis, key: str) -> int:
 def price(client: redis.Redis, item: str) -> int:
     """Has a bug: it raises a `TypeError` if the item has no price."""
     return int(client.get(f"price:{item}"))  # type: ignore[arg-type]
+
+
+def checkout_status() -> int:
+    """Answers like an HTTP handler whose database is down."""
+    return 503

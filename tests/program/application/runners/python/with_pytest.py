@@ -33,3 +33,12 @@ def test_lost_connection(client: redis.Redis) -> None:
 
 def test_programming_error(client: redis.Redis) -> None:
     assert shop.price(client, "unknown") > 0
+
+
+def test_server_error() -> None:
+    assert shop.checkout_status() == 200
+
+
+def test_wrong_amount() -> None:
+    balance = 500
+    assert balance == 400, "the status is 503, not 200"

@@ -27,3 +27,9 @@ class Shop(unittest.TestCase):
 
     def test_programming_error(self) -> None:
         self.assertGreater(shop.price(self.redis, "unknown"), 0)
+
+    def test_server_error(self) -> None:
+        self.assertEqual(shop.checkout_status(), 200)
+
+    def test_wrong_amount(self) -> None:
+        self.assertEqual(500, 400, "the status is 503, not 200")

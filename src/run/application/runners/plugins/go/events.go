@@ -34,6 +34,8 @@ var (
 	hasRunner bool
 	running   = map[*Test]bool{}
 	lastSend  string
+	// httpPorts has the local ports whose writes SendRequest reports.
+	httpPorts = map[int]bool{}
 )
 
 // A Test is a test or subtest that has begun. The methods of a nil Test do nothing.
@@ -44,10 +46,10 @@ type Test struct {
 	phase     string
 	// isPaused is true while t.Parallel waits.
 	isPaused bool
-	// firstSocketError is the number of errors that sockets had returned before the test.
-	firstSocketError int
-	lastLog          *Message
-	failures         []failure
+	// firstClue is the number of clues before the test.
+	firstClue int
+	lastLog   *Message
+	failures  []failure
 }
 
 type event struct {
@@ -97,7 +99,8 @@ func Begin(name string, parent *Test) *Test {
 	test := &Test{name: name, parent: parent, goroutine: goroutine, failures: []failure{}}
 	mutex.Lock()
 	running[test] = true
-	test.firstSocketError = socketErrorCount
+	test.firstClue = clueCount
+	pendingStatus = 0
 	mutex.Unlock()
 	test.Enter("call")
 	return test
@@ -138,13 +141,28 @@ func (t *Test) End(outcome string) {
 
 // Send reports that the caller is about to write to the TCP socket with a local port.
 func Send(port int) {
-	if eventsPath == "" {
-		return
+	if eventsPath != "" {
+		report(port, projectFrames(callers()), false)
 	}
-	frames := projectFrames(callers())
+}
+
+// SendRequest reports that net/http is about to write the caller's request to that socket, from another goroutine.
+func SendRequest(port int) {
+	if eventsPath != "" {
+		report(port, projectFrames(callers()), true)
+	}
+}
+
+func report(port int, frames []string, isRequest bool) {
 	send := event{Event: "send", Port: port, Frames: &frames}
 	mutex.Lock()
 	defer mutex.Unlock()
+	noteProgress()
+	if isRequest {
+		httpPorts[port] = true
+	} else if httpPorts[port] && len(frames) == 0 {
+		return
+	}
 	if test := sender(); test != nil {
 		send.Test = test.name
 		send.Phase = test.phase

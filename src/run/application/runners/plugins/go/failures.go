@@ -7,15 +7,13 @@ import (
 	"reflect"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 )
 
 const (
-	maxChain        = 8
-	maxMessage      = 1000
-	maxSocketErrors = 64
+	maxChain   = 8
+	maxMessage = 1000
 )
 
 // A Message is what a test printed, with the values from which it was formatted.
@@ -36,13 +34,9 @@ type link struct {
 	Message      string   `json:"message"`
 	Code         string   `json:"code,omitempty"`
 	IsFromSocket bool     `json:"is_from_socket,omitempty"`
+	IsFromTimer  bool     `json:"is_from_timer,omitempty"`
+	HTTPStatus   int      `json:"http_status,omitempty"`
 }
-
-// mutex guards these two.
-var (
-	latestSocketErrors []error
-	socketErrorCount   int
-)
 
 // The standard library has no table of these names.
 var errnoNames = map[syscall.Errno]string{
@@ -55,18 +49,6 @@ var errnoNames = map[syscall.Errno]string{
 	syscall.ETIMEDOUT:    "ETIMEDOUT",
 }
 
-// NoteSocketError remembers an error that a socket returned, in case a failure quotes it.
-func NoteSocketError(err error) {
-	if eventsPath == "" {
-		return
-	}
-	mutex.Lock()
-	defer mutex.Unlock()
-	socketErrorCount++
-	latestSocketErrors = append(latestSocketErrors, err)
-	latestSocketErrors = latestSocketErrors[max(0, len(latestSocketErrors)-maxSocketErrors):]
-}
-
 // Log remembers a message, in case the test fails without one before its next send.
 func (t *Test) Log(message Message) {
 	t.update(func() { t.lastLog = &message })
@@ -75,7 +57,7 @@ func (t *Test) Log(message Message) {
 // Fail records a failure in the current phase.
 func (t *Test) Fail(message Message) {
 	if t != nil {
-		t.record("", append([]link{{Types: []string{}, Message: plain(message.Text)}}, t.causes(message)...))
+		t.record("", t.chainOf(message))
 	}
 }
 
@@ -100,11 +82,22 @@ func (t *Test) Panic(phase string, value any) {
 		return
 	}
 	message := Message{Text: fmt.Sprint(value), Arguments: []any{value}}
-	chain := t.causes(message)
-	if _, isError := value.(error); !isError {
-		chain = append([]link{{Types: []string{}, Message: plain(message.Text)}}, chain...)
+	if _, isError := value.(error); isError {
+		t.record(phase, t.causes(message))
+	} else {
+		t.record(phase, t.chainOf(message))
 	}
-	t.record(phase, chain)
+}
+
+// chainOf describes a message and its causes. It must run on the goroutine that fails.
+func (t *Test) chainOf(message Message) []link {
+	own := link{Types: []string{}, Message: plain(message.Text), HTTPStatus: t.httpStatus(message)}
+	causes := t.causes(message)
+	if len(causes) == 0 && callsErrorMethod(callers()) {
+		// Only the text is left of that error.
+		causes = []link{{Types: []string{}, Message: own.Message}}
+	}
+	return append([]link{own}, causes...)
 }
 
 func (t *Test) record(phase string, chain []link) {
@@ -118,57 +111,35 @@ func (t *Test) record(phase string, chain []link) {
 	})
 }
 
-// causes describes the errors among a message's arguments, and then the sockets' errors that it quotes.
-// It calls the methods of the user's errors, so it runs without the mutex.
-func (t *Test) causes(message Message) []link {
-	var fromSockets []error
-	t.update(func() {
-		count := min(socketErrorCount-t.firstSocketError, len(latestSocketErrors))
-		fromSockets = slices.Clone(latestSocketErrors[len(latestSocketErrors)-count:])
-	})
-	var causes []error
-	for _, argument := range message.Arguments {
-		if err, isError := argument.(error); isError {
-			causes = appendUnwrapped(causes, err)
-		}
+func describe(err error, isFromSocket bool) link {
+	return link{
+		Types:        types(err),
+		Message:      plain(fmt.Sprint(err)),
+		Code:         code(err),
+		IsFromSocket: isFromSocket,
+		IsFromTimer:  isTimeout(err),
 	}
-	for _, err := range fromSockets {
-		if !slices.Contains(causes, err) && strings.Contains(message.Text, err.Error()) {
-			causes = appendUnwrapped(causes, err)
-		}
-	}
-	chain := []link{}
-	for _, err := range causes {
-		chain = append(chain, link{types(err), plain(fmt.Sprint(err)), code(err), slices.Contains(fromSockets, err)})
-	}
-	return chain
-}
-
-// appendUnwrapped appends an error and those that it wraps.
-func appendUnwrapped(causes []error, err error) (all []error) {
-	if err == nil || len(causes) >= maxChain {
-		return causes
-	}
-	all = append(causes, err)
-	// The method of a nil pointer may panic.
-	defer func() { recover() }()
-	switch wrapper := err.(type) {
-	case interface{ Unwrap() error }:
-		all = appendUnwrapped(all, wrapper.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, member := range wrapper.Unwrap() {
-			all = appendUnwrapped(all, member)
-		}
-	}
-	return all
 }
 
 func types(err error) []string {
-	names := []string{fmt.Sprintf("%T", err)}
+	names := []string{reflect.TypeOf(err).String()}
 	if _, isBug := err.(runtime.Error); isBug {
 		names = append(names, "runtime.Error")
 	}
+	sentinelNames.Range(func(sentinel, name any) bool {
+		if sentinel == err {
+			names = append(names, name.(string))
+		}
+		return true
+	})
 	return names
+}
+
+func isTimeout(err error) bool {
+	// The method of a nil pointer may panic.
+	defer func() { recover() }()
+	timeout, hasMethod := err.(interface{ Timeout() bool })
+	return hasMethod && timeout.Timeout()
 }
 
 func code(err error) string {
@@ -179,12 +150,39 @@ func code(err error) string {
 		return errnoNames[coded]
 	case interface{ SQLState() string }:
 		return coded.SQLState()
+	case interface{ RedisError() }:
+		// The protocol begins each error with its code.
+		code, _, _ := strings.Cut(err.Error(), " ")
+		return code
 	}
-	// MySQL's driver has no method for its code.
-	if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct {
-		if number := value.FieldByName("Number"); number.CanUint() {
-			return fmt.Sprint(number.Uint())
-		}
+	if status := grpcStatus(reflect.ValueOf(err)); status != "" {
+		return status
+	}
+	return codeInField(reflect.Indirect(reflect.ValueOf(err)))
+}
+
+// grpcStatus uses reflection, because the standard library cannot import gRPC's types.
+func grpcStatus(err reflect.Value) string {
+	if status := err.MethodByName("GRPCStatus"); status.IsValid() {
+		err = status.Call(nil)[0]
+	}
+	code := err.MethodByName("Code")
+	if !code.IsValid() || code.Type().String() != "func() codes.Code" {
+		return ""
+	}
+	return fmt.Sprint(code.Call(nil)[0])
+}
+
+// codeInField serves the drivers of MySQL and AMQP, which have no method for their codes.
+func codeInField(err reflect.Value) string {
+	if err.Kind() != reflect.Struct {
+		return ""
+	}
+	if number := err.FieldByName("Number"); number.CanUint() {
+		return fmt.Sprint(number.Uint())
+	}
+	if code := err.FieldByName("Code"); code.CanInt() && strings.Contains(err.Type().PkgPath(), "amqp") {
+		return fmt.Sprint(code.Int())
 	}
 	return ""
 }

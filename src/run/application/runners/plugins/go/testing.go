@@ -3,6 +3,7 @@
 package testing
 
 import (
+	"fmt"
 	"internal/nettrace"
 	"os"
 	"runtime"
@@ -26,6 +27,7 @@ func elenchusStart(importPath string) {
 		return
 	}
 	elenchus.isReporting = true
+	fmt.ElenchusObserve(nettrace.NoteFormatted)
 	if importPath != "" {
 		elenchus.prefix = importPath + "."
 	}

@@ -4,6 +4,8 @@ import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /** Describes an exception as the {@code failures} of an event. */
@@ -11,6 +13,8 @@ final class Failures {
     private static final int MAX_CHAIN = 8;
     private static final int MAX_MESSAGE = 1000;
     private static final int MAX_TRACE_LINES = 40;
+    private static final Pattern SUCCESS = Pattern.compile("\\b20\\d\\b");
+    private static final Pattern SERVER_ERROR = Pattern.compile("\\b5\\d\\d\\b");
 
     private Failures() {}
 
@@ -40,9 +44,20 @@ final class Failures {
             chain.add(new Json()
                     .put("types", typesOf(link))
                     .put("message", message == null ? "" : clean(message))
-                    .put("code", property(link, "java.sql.SQLException", "getSQLState")));
+                    .put("code", property(link, "java.sql.SQLException", "getSQLState"))
+                    .put("http_status", link instanceof AssertionError ? httpStatusOf(link) : null));
         }
         return chain;
+    }
+
+    /**
+     * Returns the status of 500 or more that an assertion compared with a success, or null. The numbers come from the
+     * message, because MockMvc, REST Assured, Hamcrest and JUnit 4 keep them nowhere else.
+     */
+    private static Integer httpStatusOf(Throwable assertion) {
+        String message = String.valueOf(assertion.getMessage());
+        Matcher serverError = SERVER_ERROR.matcher(message);
+        return SUCCESS.matcher(message).find() && serverError.find() ? Integer.valueOf(serverError.group()) : null;
     }
 
     private static List<String> typesOf(Throwable error) {

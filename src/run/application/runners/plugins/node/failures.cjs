@@ -3,8 +3,11 @@
 "use strict";
 
 const { stripVTControlCharacters } = require("node:util");
+const { safely } = require("./events.cjs");
 const { framesInTrace } = require("./frames.cjs");
+const { httpStatusOf } = require("./http-statuses.cjs");
 const { earlierOfSameDriver, isFromSocket, latestSocketError, quotedIn } = require("./socket-errors.cjs");
+const { isFromTimer } = require("./timer-errors.cjs");
 
 const MAX_CHAIN = 8;
 const MAX_MEMBERS = 16;
@@ -15,8 +18,15 @@ const BUGS = ["AssertionError", "RangeError", "ReferenceError", "SyntaxError", "
 
 /**
  * @typedef {"setup" | "call" | "teardown"} Phase
- * @typedef {{ types: string[], message: string, code?: string, is_from_socket?: true }} Link
  * @typedef {{ phase?: Phase, frames: string[], trace?: string, chain: Link[] }} Failure
+ *
+ * @typedef {object} Link
+ * @property {string[]} types
+ * @property {string} message
+ * @property {string} [code]
+ * @property {true} [is_from_socket]
+ * @property {true} [is_from_timer]
+ * @property {number} [http_status]
  */
 
 /**
@@ -58,16 +68,19 @@ function messageOf(error) {
  */
 function linkOf(error) {
   const message = messageOf(error).slice(0, MAX_MESSAGE);
-  if (!isObject(error)) return { types: [], message };
+  // An error without a type would pass for a failed assertion, but any code can throw a mere value.
+  if (!isObject(error)) return { types: [typeof error], message };
   described.add(error);
   const types = typesOf(error);
   const hasCode = typeof error.code === "string" || typeof error.code === "number";
   const isBug = types.some((type) => BUGS.includes(type));
   return {
-    types,
+    types: types.length > 0 ? types : [typeof error],
     message,
     code: hasCode ? String(error.code) : undefined,
     is_from_socket: !isBug && isFromSocket(error) ? true : undefined,
+    is_from_timer: !isBug && isFromTimer(error) ? true : undefined,
+    http_status: types.includes("AssertionError") ? safely(() => httpStatusOf(error, messageOf(error))) : undefined,
   };
 }
 

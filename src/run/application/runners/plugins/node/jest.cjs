@@ -10,6 +10,7 @@ const { failuresOf } = require("./failures.cjs");
 const { relativePath } = require("./frames.cjs");
 const { realms } = require("./socket-errors.cjs");
 const { Attempt, createNamer, isSelected, markRunnerProcess, reportRunner } = require("./tests.cjs");
+const { watchTraces } = require("./timer-errors.cjs");
 
 /**
  * @typedef {{ name: string, children: (Block | Test)[] }} Block
@@ -137,6 +138,7 @@ function adapt(runFile) {
       before(environment, "handleTestEvent", (_, event, state) => observer.handle(event, state));
       realms.add(realm);
       reportRunner("jest");
+      watchTraces(realm);
     });
     try {
       return await runFile(...args);

@@ -41,6 +41,8 @@ function spareRestrictedChildren() {
 if (process.env.ELENCHUS_TEST_EVENTS) {
   const { safely } = require("./events.cjs");
   safely(require("./sockets.cjs").install);
+  safely(require("./http-statuses.cjs").install);
+  safely(() => require("./timer-errors.cjs").watchTraces(globalThis));
   safely(require("./crashes.cjs").install);
   safely(require("./node-test.cjs").install);
   safely(require("./jest.cjs").install);

@@ -3,19 +3,25 @@
 "use strict";
 
 const { createHook, executionAsyncResource } = require("node:async_hooks");
+const { subscribe } = require("node:diagnostics_channel");
 const { Socket } = require("node:net");
-const { before, report } = require("./events.cjs");
+const { before, report, safely } = require("./events.cjs");
 const { captureStack, framesInStack } = require("./frames.cjs");
 const { dispatchSocketFailure } = require("./socket-errors.cjs");
 const { currentCaller } = require("./tests.cjs");
 
-/** @type {WeakMap<Socket, { isBroken?: boolean, lastSend?: string }>} */
+/** @type {WeakMap<Socket, { isBroken?: boolean, lastSend?: string, request?: object }>} */
 const connections = new WeakMap();
 /**
  * The stacks that scheduled the pending `nextTick` and `setImmediate` callbacks.
  * @type {WeakMap<object, { type: string, stack: { stack?: unknown } }>}
  */
 const origins = new WeakMap();
+/**
+ * The stacks that created HTTP requests. `fetch` and `node:http` write them later, once they have a connection.
+ * @type {WeakMap<object, { stack?: unknown }>}
+ */
+const requests = new WeakMap();
 
 const originHook = createHook({
   init(_id, type, _trigger, resource) {
@@ -61,7 +67,10 @@ function senderFrames(chunks) {
 function reportSend(socket, chunks) {
   const connection = connectionOf(socket);
   if (!connection) return;
-  const frames = senderFrames(chunks);
+  // `node:http` keeps the current request in its socket.
+  const request = requests.get(connection.request ?? Reflect.get(socket, "_httpMessage"));
+  const creator = request ? framesInStack(request) : [];
+  const frames = creator.length > 0 ? creator : senderFrames(chunks);
   const send = { ...currentCaller(), frames: frames.length > 0 ? frames : undefined };
   const reportIfNew = () => {
     const port = socket.localPort;
@@ -87,7 +96,18 @@ function isFailure(socket, event) {
   return connection.isBroken;
 }
 
+function observeRequests() {
+  for (const channel of ["http.client.request.created", "undici:request:create"]) {
+    subscribe(channel, (/** @type {any} */ event) => safely(() => requests.set(event.request, captureStack())));
+  }
+  subscribe("undici:client:sendHeaders", (/** @type {any} */ event) => {
+    const connection = connections.get(event?.socket);
+    if (connection) connection.request = event.request;
+  });
+}
+
 function install() {
+  observeRequests();
   before(Socket.prototype, "connect", (socket) => {
     connections.set(socket, {});
     // Processes that open no connection do not pay for this hook.

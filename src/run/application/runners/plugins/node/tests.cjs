@@ -5,6 +5,7 @@
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { readFileSync } = require("node:fs");
 const { report, safely } = require("./events.cjs");
+const { forgetResponses } = require("./http-statuses.cjs");
 const { forgetCurrentTest } = require("./socket-errors.cjs");
 
 /**
@@ -51,7 +52,10 @@ class Attempt {
   /** @param {"passed" | "failed" | "skipped"} outcome */
   end(outcome) {
     running.delete(this);
-    if (running.size === 0) forgetCurrentTest();
+    if (running.size === 0) {
+      forgetCurrentTest();
+      forgetResponses();
+    }
     report("end", { test: this.name, outcome, failures: outcome === "failed" ? this.failures : [] });
   }
 

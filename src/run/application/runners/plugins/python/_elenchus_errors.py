@@ -30,6 +30,10 @@ _MAX_EARLIER_ERRORS = 32
 # A shorter text could be part of another message by chance.
 _MIN_QUOTE = 8
 _MAX_NOTES = 4096
+_SUCCESSES = range(200, 210)
+_SERVER_ERRORS = range(500, 600)
+# The HTTP clients and the test clients of web frameworks keep a response's status under one of these.
+_STATUS_NAMES = ("status_code", "_status_code", "status")
 _PLAIN_TYPES = (str, bytes, int, bool, float, type(None))
 # Programs raise these all the time, for control flow.
 _ROUTINE = (LookupError, AttributeError, StopIteration, StopAsyncIteration, BlockingIOError, ValueError, TypeError)
@@ -129,6 +133,7 @@ def _causes(error: BaseException) -> list[BaseException]:
 def _chain_with_quotes(error: BaseException) -> list[Fields]:
     causes = _causes(error)
     chain = [_link(cause) for cause in causes]
+    chain[0]["http_status"] = _http_status(error)
     text = "\n".join(_text(cause) or "" for cause in causes)
     # Earlier errors were described in this way, which may give the same error another message.
     known = [_link(cause, _text_of_arguments) for cause in causes]
@@ -139,6 +144,53 @@ def _chain_with_quotes(error: BaseException) -> list[Fields]:
     if suite.test is not None:
         chain += [link for link in suite.thread_errors if link not in chain]
     return chain[:_MAX_CHAIN]
+
+
+@harmless
+def _http_status(error: BaseException) -> int | None:
+    """Returns the HTTP status of 500 or more that a failed assertion is about."""
+    # `pytest.fail` raises no `AssertionError`.
+    if not isinstance(error, AssertionError) and type(error).__name__ != "Failed":
+        return None
+    scopes = _innermost_scopes(error)
+    values = [member for scope in scopes for value in scope.values() for member in _members_or_self(value)]
+    objects = [_attributes(value) or {} for value in values]
+    statuses = _integers([owner.get(name) for owner in (*scopes, *objects) for name in _STATUS_NAMES])
+    numbers = _integers(values)
+    # Without a success beside it, 500 may be an amount.
+    if any(number in _SUCCESSES for number in numbers):
+        statuses += numbers
+    return next((status for status in statuses if status in _SERVER_ERRORS and str(status) in str(error)), None)
+
+
+def _innermost_scopes(error: BaseException) -> list[dict[str, object]]:
+    """Returns the variables of the project's innermost frame, and of the frames that it called.
+
+    They include what an assertion compared: unittest has it in arguments, and pytest in hidden variables.
+    """
+    from traceback import walk_tb
+
+    scopes = []
+    for frame, _ in reversed(list(walk_tb(error.__traceback__))):
+        scopes.append(dict(frame.f_locals))
+        if project_path(frame.f_code.co_filename):
+            break
+    return scopes
+
+
+def _members_or_self(value: Any) -> list[object]:
+    return list(value) if type(value) in (tuple, list, set) else [value]
+
+
+@harmless
+def _attributes(value: object) -> dict[str, object]:
+    # `getattr` could run the user's code.
+    return dict(object.__getattribute__(value, "__dict__"))
+
+
+def _integers(values: list[Any]) -> list[int]:
+    # `int` turns an `HTTPStatus` into its number.
+    return [int(value) for value in values if issubclass(type(value), int)]
 
 
 def _link(error: BaseException, read: Callable[[BaseException], str | None] | None = None) -> Fields:

@@ -102,7 +102,13 @@ def _emit(event: str, **fields: object) -> None:
 @harmless
 def _read_selection() -> set[str]:
     with open(environ["ELENCHUS_TEST_SELECTION"], encoding="utf-8") as file:
-        return set(file.read().split("\n"))
+        return set(file.read().split("\n")) - {""}
+
+
+def end_if_only_preparing() -> None:
+    """Ends the process if the hunt wants only what precedes the first test, for its snapshot."""
+    if "ELENCHUS_ONLY_PREPARE" in environ:
+        os._exit(0)
 
 
 class Suite:
@@ -118,15 +124,19 @@ class Suite:
         self.earlier_errors: list[tuple[str, list[Fields]]] = []
         # Descriptions of the errors that ended a thread during the current test, and of their causes.
         self.thread_errors: list[Fields] = []
-        self._is_child_of_test = _INSIDE_TEST in environ
-        self._selection = _read_selection()
+        self.is_child_of_test = _INSIDE_TEST in environ
+        self.selection = _read_selection()
+        self._not_begun = set(self.selection or ())
         self._last_send: object = None
 
     def is_inside_test(self) -> bool:
-        return self._is_child_of_test or self.test is not None
+        return self.is_child_of_test or self.test is not None
 
     def is_selected(self, test: str) -> bool:
-        return self._selection is None or test in self._selection
+        return self.selection is None or test in self.selection
+
+    def may_have_tests_left(self) -> bool:
+        return self.selection is None or bool(self._not_begun)
 
     def start_runner(self, name: str) -> None:
         if self.runner is None and not self.is_inside_test():
@@ -138,12 +148,15 @@ class Suite:
         self.test = test
         self.test_class = test_class
         self.phase = None
+        self._not_begun.discard(test)
         self.earlier_errors.clear()
         self.thread_errors.clear()
         environ[_INSIDE_TEST] = "1"
         self.enter("setup")
 
     def enter(self, phase: str) -> None:
+        if phase == "call":
+            end_if_only_preparing()
         if self.test is not None and phase != self.phase:
             self.phase = phase
             _emit("phase", test=self.test, phase=phase)
@@ -161,7 +174,7 @@ class Suite:
 
     def crash(self, failures: list[Fields]) -> None:
         # A test may expect its child to crash.
-        if not self._is_child_of_test:
+        if not self.is_child_of_test:
             _emit("crash", failures=failures)
 
     def send(self, port: int | None) -> None:
@@ -175,7 +188,7 @@ class Suite:
 
     def leave_parent(self) -> None:
         """Forgets the test after a fork: a worker that a fixture starts outlives the fixture's phase."""
-        self._is_child_of_test = self.is_inside_test()
+        self.is_child_of_test = self.is_inside_test()
         self.runner = None
         self.test = None
         self.test_class = None

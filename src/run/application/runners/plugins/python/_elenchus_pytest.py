@@ -1,4 +1,4 @@
-"""Reports the tests of pytest. Under pytest-xdist, each worker reports the tests that it runs.
+"""Reports the tests of pytest.
 
 The wrappers use `hookwrapper`, because `wrapper` needs a recent pluggy.
 """
@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from _elenchus_errors import describe, describe_text
-from _elenchus_events import suite
+from _elenchus_events import end_if_only_preparing, suite
 from _elenchus_unittest import reports_phases
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from _elenchus_events import Fields
 
 Wrapper = Generator[None, Any, None]
@@ -38,10 +40,32 @@ class _Reporter:
         self._is_skipped = False
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_load_initial_conftests(self) -> Wrapper:
+    def pytest_load_initial_conftests(self, early_config: pytest.Config) -> Wrapper:
+        # No other plugin prepares anything that a snapshot keeps.
+        if not early_config.pluginmanager.hasplugin("django"):
+            end_if_only_preparing()
         outcome = yield
         if outcome.excinfo is not None:
             _report_crash(outcome.excinfo[1])
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_cmdline_main(self, config: pytest.Config) -> Wrapper:
+        """Turns pytest-xdist off. A fault finds its call by counting, so the calls must come in the same order."""
+        if hasattr(config.option, "numprocesses"):
+            vars(config.option).update(numprocesses=0, dist="no", distload=False, tx=[])
+        yield
+
+    if int(pytest.__version__.partition(".")[0]) >= 7:
+
+        def pytest_ignore_collect(self, collection_path: Path, config: pytest.Config) -> bool | None:
+            """Keeps pytest from importing the other files of tests. Every `conftest.py` is still loaded."""
+            if suite.selection is None or collection_path.suffix != ".py" or collection_path.name == "__init__.py":
+                return None
+            files = {config.rootpath / test.partition("::")[0] for test in suite.selection}
+            # The name of a test outside the root directory does not lead to its file.
+            if collection_path in files or not all(file.is_file() for file in files):
+                return None
+            return True
 
     def pytest_exception_interact(self, call: pytest.CallInfo[Any]) -> None:
         if call.when == "collect" and call.excinfo is not None:

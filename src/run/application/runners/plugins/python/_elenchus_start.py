@@ -28,8 +28,10 @@ _OBSERVERS = {
     "threading": ("_elenchus_start", "observe_threading"),
     "unittest": ("_elenchus_unittest", "observe_unittest"),
     "unittest.async_case": ("_elenchus_unittest", "observe_async_case"),
-    "django.test.testcases": ("_elenchus_unittest", "observe_django_cases"),
-    "django.test.runner": ("_elenchus_unittest", "observe_django_runner"),
+    "django.test.testcases": ("_elenchus_django", "observe_cases"),
+    "django.test.runner": ("_elenchus_django", "observe_runner"),
+    "django.test.utils": ("_elenchus_databases", "observe_test_utils"),
+    "_pytest.assertion.rewrite": ("_elenchus_bytecode", "observe_rewriter"),
     "_pytest.config": ("_elenchus_start", "add_pytest_plugin"),
 }
 

@@ -25,25 +25,17 @@ _is_fixture_skipped = False
 
 def observe_unittest(unittest: Any) -> None:
     _observe_phases(unittest.TestCase)
-    _around(unittest.TestProgram, "__init__", _start_runner)
-    _around(unittest.TestCase, "__call__", _run_test)
-    _around(unittest.TestSuite, "run", _run_selection)
-    _around(unittest.TestSuite, "_handleClassSetUp", _set_up_class)
-    _around(unittest.TestSuite, "_addClassOrModuleLevelException", _report_fixture_error)
-    _around(unittest.loader, "_make_failed_import_test", _keep_import_error)
+    around(unittest.TestProgram, "__init__", start_runner)
+    around(unittest.TestCase, "__call__", run_test)
+    around(unittest.TestSuite, "run", _run_selection)
+    around(unittest.TestSuite, "_handleClassSetUp", _set_up_class)
+    around(unittest.TestSuite, "_addClassOrModuleLevelException", _report_fixture_error)
+    around(unittest.TestLoader, "_match_path", _may_have_selected_test)
+    around(unittest.loader, "_make_failed_import_test", _keep_import_error)
 
 
 def observe_async_case(module: Any) -> None:
     _observe_phases(module.IsolatedAsyncioTestCase)
-
-
-def observe_django_cases(module: Any) -> None:
-    # Django loads fixtures and flushes the database around unittest's `__call__`.
-    _around(module.SimpleTestCase, "__call__", _run_test)
-
-
-def observe_django_runner(module: Any) -> None:
-    _around(module.DiscoverRunner, "run_tests", _start_runner)
 
 
 def reports_phases(test_class: Any) -> bool:
@@ -51,7 +43,7 @@ def reports_phases(test_class: Any) -> bool:
     return getattr(getattr(test_class, "run", None), "__module__", None) in ("unittest.case", "unittest.async_case")
 
 
-def _around(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
+def around(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
     """Replaces a function by `wrapper`, which gets the original as its first argument."""
     original = getattr(owner, name)
 
@@ -63,8 +55,8 @@ def _around(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
 
 
 def _observe_phases(test_class: type) -> None:
-    _around(test_class, "_callSetUp", lambda run, case: _run_phase("setup", run, case))
-    _around(test_class, "_callTestMethod", lambda run, case, method: _run_phase("call", run, case, method))
+    around(test_class, "_callSetUp", lambda run, case: _run_phase("setup", run, case))
+    around(test_class, "_callTestMethod", lambda run, case, method: _run_phase("call", run, case, method))
 
 
 def _run_phase(phase: str, run: Callable[..., Any], case: object, *arguments: Any) -> Any:
@@ -87,7 +79,7 @@ def _announce_runner() -> None:
     suite.start_runner("django" if "django.test.runner" in sys.modules else "unittest")
 
 
-def _start_runner(run: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
+def start_runner(run: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
     _announce_runner()
     return run(*arguments, **keywords)
 
@@ -99,12 +91,24 @@ def _run_selection(run: Callable[..., Any], tests: Any, *arguments: Any, **keywo
     return run(tests, *arguments, **keywords)
 
 
+def _may_have_selected_test(matches: Callable[..., bool], loader: Any, name: str, path: str, pattern: str) -> bool:
+    """Keeps discovery from importing the other files of tests."""
+    if not matches(loader, name, path, pattern):
+        return False
+    if suite.selection is None or suite.is_inside_test():
+        return True
+    # A test's name ends with its module, its class and its method.
+    files = {"".join(test.split(".")[-3:-2]) + ".py" for test in suite.selection}
+    # A module that discovery does not find is imported by some other one.
+    return name in files or not all(matches(loader, file, file, pattern) for file in files)
+
+
 def _should_run(test: Any) -> bool:
     is_suite = not hasattr(test, "id")
     return is_suite or hasattr(test, _IMPORT_FAILURES) or suite.is_selected(test.id())
 
 
-def _run_test(run: Callable[..., Any], case: Any, result: Any = None, *arguments: Any, **keywords: Any) -> Any:
+def run_test(run: Callable[..., Any], case: Any, result: Any = None, *arguments: Any, **keywords: Any) -> Any:
     if result is None or suite.is_inside_test():
         return run(case, result, *arguments, **keywords)
     if hasattr(case, _IMPORT_FAILURES):

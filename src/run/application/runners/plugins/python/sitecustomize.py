@@ -34,4 +34,6 @@ try:
 finally:
     # This comes second, so that it wraps any `sys.excepthook` that the other file has set.
     if os.environ.get("ELENCHUS_TEST_EVENTS") and sys.hexversion >= 0x03090000:
+        if os.environ.get("ELENCHUS_BYTECODE"):
+            __import__("_elenchus_bytecode").share_bytecode()
         __import__("_elenchus_start").start()

@@ -40,4 +40,14 @@ class ShopTest {
     void programmingError() {
         Shop.total(null);
     }
+
+    @Test
+    void serverError() {
+        assertEquals(200, 503);
+    }
+
+    @Test
+    void wrongAmount() {
+        assertEquals(400, 500);
+    }
 }
