@@ -73,7 +73,8 @@ fn one_client_finds_broken_conditions_deletes_and_values() {
     let _turn = turn();
     for (quirk, flags, checker, words) in [
         ("blind", "", "linearizability", "cas"),
-        ("keeps", "", "linearizability", "(delete)"),
+        // Deletes are rare, and the next write may hide one, so this takes more operations.
+        ("keeps", "--time-limit 8s", "linearizability", "(delete)"),
         ("truncates", "--value-size 1KiB", "stored-values", "torn value"),
     ] {
         let (code, said, verdicts) = trial(quirk, flags);
