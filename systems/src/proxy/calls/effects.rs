@@ -30,7 +30,7 @@ pub(crate) struct Write {
     pub call: String,
     /// Of its text and parameters. For a pop or a Redis script, also of its reply.
     pub digest: u64,
-    /// Whether a repetition leaves the same data, as with `SET`.
+    /// Whether a repetition may leave the same data, as with `SET`, or with a poll whose reply reports nothing.
     pub is_idempotent: bool,
 }
 

@@ -26,6 +26,8 @@ struct Reply {
     is_copy_in: bool,
     /// The beginning of each row that the current statement has popped.
     popped: Option<Digest>,
+    /// Whether the current statement has returned a count of zero.
+    has_counted_nothing: bool,
     /// The position of its last write in the transaction.
     write: Option<usize>,
 }
@@ -80,6 +82,9 @@ impl Replies {
         if tag == b'D' && query.is_pop(self.current.completed) {
             self.current.popped.get_or_insert_default().field(body);
         }
+        if tag == b'D' && query.is_counting(self.current.completed) {
+            self.current.has_counted_nothing = begins_with_zero(body);
+        }
         match tag {
             b'E' => {
                 self.current.shape = Some(Shape::Error);
@@ -128,6 +133,7 @@ impl Replies {
             _ => {}
         }
         self.current.popped = None;
+        self.current.has_counted_nothing = false;
         self.current.completed += 1;
     }
 
@@ -136,6 +142,8 @@ impl Replies {
         if let Some(data) = data.or(self.current.popped.as_ref().map(Digest::finish)) {
             write.digest = Digest::of_all(&[write.digest, data]);
         }
+        // It stays a write, because the count may leave out another of its parts.
+        write.is_idempotent |= self.current.has_counted_nothing;
         self.current.write = Some(self.transaction.add(write));
     }
 
@@ -184,6 +192,15 @@ impl Replies {
         let report = |held: Held| Found { bytes_ago: self.received.wrapping_sub(held.end), ..held.found };
         self.held.drain(..).map(report).collect()
     }
+}
+
+/// Whether the first column of a row is 0, as text or as a binary integer.
+fn begins_with_zero(row: &[u8]) -> bool {
+    let Some((length, rest)) = row.get(COLUMN_COUNT_BYTES..).and_then(<[u8]>::split_first_chunk) else {
+        return false;
+    };
+    let value = rest.get(..u32::from_be_bytes(*length) as usize);
+    matches!(value, Some(b"0" | [0, 0, 0, 0] | [0, 0, 0, 0, 0, 0, 0, 0]))
 }
 
 fn notification(body: &[u8]) -> Option<Found> {

@@ -22,7 +22,7 @@ enum Sign {
     Popped,
     /// The same after the name of a stream or a cursor, which is there even if it has taken nothing.
     Claimed,
-    /// The reply of a script tells nothing, except that a different one belongs to a different write.
+    /// The reply of a script tells little. A different one belongs to a different write, and an empty one may be a poll's.
     Script,
 }
 
@@ -114,6 +114,11 @@ impl Command {
         self.script.as_deref().and_then(scripts::known).is_some_and(|script| !script.can_write)
     }
 
+    /// A driver may send only the hash of a script, which is then unknown.
+    fn may_skip_writes(&self) -> bool {
+        self.script.as_deref().and_then(scripts::known).is_none_or(|script| script.has_branches)
+    }
+
     /// `None` unless it can write.
     pub fn digest(&self) -> Option<u64> {
         self.writing.map(|(_, digest)| digest)
@@ -142,7 +147,8 @@ impl Command {
             Sign::Popped | Sign::Claimed | Sign::Script => Digest::of_all(&[request, reply.digest.finish()]),
             Sign::Any | Sign::NotNull | Sign::PositiveNumber => request,
         };
-        Some(Write { call: call.into(), digest, is_idempotent })
+        let may_be_empty_poll = sign == Sign::Script && !reply.has_content && self.may_skip_writes();
+        Some(Write { call: call.into(), digest, is_idempotent: is_idempotent || may_be_empty_poll })
     }
 }
 

@@ -21,6 +21,8 @@ pub(super) struct Script {
     /// Its first distinct commands, such as `HSET, LPUSH`.
     pub commands: String,
     pub can_write: bool,
+    /// Whether it has a condition or a loop, so that it may skip its writes.
+    pub has_branches: bool,
 }
 
 /// Returns its hash.
@@ -74,7 +76,9 @@ fn read(text: &[u8]) -> Script {
             shown.push(command);
         }
     }
-    Script { commands: shown.join(", "), can_write: writes }
+    let mut words = code.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    let has_branches = words.any(|word| matches!(word, "if" | "for" | "while"));
+    Script { commands: shown.join(", "), can_write: writes, has_branches }
 }
 
 /// Whether the code before `call` gives that function a name by which its uses will not be found.

@@ -36,6 +36,8 @@ struct Statement {
     digest: u64,
     is_idempotent: bool,
     is_pop: bool,
+    /// Whether it is a `WITH` that returns a count, and so has a row even if it has changed none.
+    is_counting: bool,
     /// Whether it is a read that waits for the locks of its rows.
     is_locking_read: bool,
     isolation: Option<(Scope, Isolation)>,
@@ -100,6 +102,11 @@ impl Query {
         self.statements.get(position).is_some_and(|statement| statement.is_pop)
     }
 
+    /// Whether the first column of the statement at this position may count the rows that it has changed.
+    pub fn is_counting(&self, position: usize) -> bool {
+        self.statements.get(position).is_some_and(|statement| statement.is_counting)
+    }
+
     /// Whether its first statement writes or locks rows.
     pub fn takes_locks(&self) -> bool {
         self.statements.first().is_some_and(|first| first.role == Role::Write || first.is_locking_read)
@@ -140,6 +147,7 @@ impl Statement {
             digest: digest.finish(),
             is_idempotent: idempotence::is_idempotent(words),
             is_pop,
+            is_counting: is_read && has_pair("SELECT", &["COUNT"]),
             is_locking_read: is_read && waits && has_pair("FOR", &["UPDATE", "SHARE"]),
             isolation: isolation::set_by(words),
         }

@@ -68,6 +68,8 @@ fn postgres(side: Side, text: &str) -> (Side, Vec<u8>) {
     postgres_messages(side, &Vec::from_iter(text.split('|').map(str::as_bytes)))
 }
 
+const COUNTED_UPDATE: &str = "WITH c AS (UPDATE t SET n = n + 1 WHERE a RETURNING 1) SELECT count(*) FROM c";
+
 fn postgres_simple() -> Case {
     let mut case = postgres_login();
     for (sql, reply, effect) in [
@@ -90,6 +92,9 @@ fn postgres_simple() -> Case {
         ("COMMIT", "E|ZI", "-"),
         ("UPDATE t SET n = n + 1 WHERE a = (TABLE u FOR UPDATE SKIP LOCKED)", "D..one|CUPDATE 1\0|ZI", "d"),
         ("UPDATE t SET n = n + 1 WHERE a = (TABLE u FOR UPDATE SKIP LOCKED)", "D..two|CUPDATE 1\0|ZI", "e"),
+        (COUNTED_UPDATE, "D..\0\0\0\x011|CSELECT 1\0|ZI", "f"),
+        (COUNTED_UPDATE, "D..\0\0\0\x010|CSELECT 1\0|ZI", "F"),
+        (COUNTED_UPDATE, "D..\0\0\0\x08\0\0\0\0\0\0\0\0|CSELECT 1\0|ZI", "F"),
     ] {
         case.add(postgres(Client, &format!("Q{sql}\0")), postgres(Server, reply), effect);
     }
@@ -209,6 +214,8 @@ fn redis() -> Case {
         ":1\n:1\n:1\n",
         "- j k",
     );
+    let poll = "EVAL if(redis.call('RPOP','jobs'))then(return(1))end 0";
+    add(&[poll; 3], ":1\n$-1\n:0\n", "l M N");
     add(&["CLIENT REPLY SKIP", "GET k", "RPUSH jobs x"], ":1\n", "a");
     add(&["CLIENT REPLY OFF", "DECR n", "CLIENT REPLY ON", "RPUSH jobs y"], "+OK\n:1\n", "- b");
     case
