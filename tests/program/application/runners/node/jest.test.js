@@ -32,3 +32,12 @@ test("wrong amount", () => {
 test("driver timeout", () => shop.nextOrder());
 
 test("own timer", () => shop.reserve());
+
+test("slow test", () => shop.hang(), 50);
+
+describe("a suite", () => {
+  beforeEach(() => shop.hang(), 50);
+  test("slow hook", () => {});
+});
+
+test("thrown text", () => Promise.reject("Exceeded timeout of 5 s for the seat"));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { beforeEach, test } from "node:test";
+import { beforeEach, describe, test } from "node:test";
 import shop from "./shop.js";
 
 beforeEach(() => shop.open());
@@ -40,3 +40,15 @@ test("wrong amount", () => {
 test("driver timeout", () => shop.nextOrder());
 
 test("own timer", () => shop.reserve());
+
+test("slow test", { timeout: 50 }, () => shop.hang());
+
+describe("a suite", () => {
+  beforeEach(() => shop.hang(), { timeout: 60 });
+  test("slow hook", () => {});
+});
+
+describe("another suite", () => {
+  beforeEach(() => Promise.reject("test timed out after 5ms"));
+  test("thrown text", () => {});
+});

@@ -35,3 +35,6 @@ exports.nextOrder = () =>
 
 // The shop's own timer finds that the seat is gone.
 exports.reserve = () => new Promise((_, reject) => setTimeout(() => reject(new Error("the hold timed out")), 1));
+
+// It never ends, and keeps the process alive for longer than the tests wait.
+exports.hang = () => new Promise(() => setTimeout(() => {}, 500));

@@ -1,5 +1,5 @@
 // One test for each outcome that Elenchus must tell apart under Vitest.
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import shop from "./shop.js";
 
 beforeEach(() => shop.open());
@@ -33,3 +33,12 @@ test("wrong amount", () => {
 test("driver timeout", () => shop.nextOrder());
 
 test("own timer", () => shop.reserve());
+
+test("slow test", () => shop.hang(), 50);
+
+describe("a suite", () => {
+  beforeEach(() => shop.hang(), 50);
+  test("slow hook", () => {});
+});
+
+test("thrown text", () => Promise.reject("Test timed out in 5ms."));

@@ -50,14 +50,28 @@ final class Failures {
         return chain;
     }
 
-    /**
-     * Returns the status of 500 or more that an assertion compared with a success, or null. The numbers come from the
-     * message, because MockMvc, REST Assured, Hamcrest and JUnit 4 keep them nowhere else.
-     */
+    /** Returns the status of 500 or more that an assertion compared with a success, or null. */
     private static Integer httpStatusOf(Throwable assertion) {
-        String message = String.valueOf(assertion.getMessage());
-        Matcher serverError = SERVER_ERROR.matcher(message);
-        return SUCCESS.matcher(message).find() && serverError.find() ? Integer.valueOf(serverError.group()) : null;
+        String compared = comparedBy(assertion);
+        Matcher serverError = SERVER_ERROR.matcher(compared);
+        return SUCCESS.matcher(compared).find() && serverError.find() ? Integer.valueOf(serverError.group()) : null;
+    }
+
+    /** JUnit 5 and AssertJ keep the two values. MockMvc, REST Assured, Hamcrest and JUnit 4 only format them. */
+    private static String comparedBy(Throwable assertion) {
+        String expected = valueOf(assertion, "getExpected");
+        String actual = valueOf(assertion, "getActual");
+        // `assertTrue` has compared nothing itself.
+        boolean hasValues = expected != null && actual != null && !List.of("true", "false").contains(expected);
+        return hasValues ? expected + " " + actual : String.valueOf(assertion.getMessage());
+    }
+
+    private static String valueOf(Throwable assertion, String getter) {
+        Object wrapper = property(assertion, "org.opentest4j.AssertionFailedError", getter);
+        if (wrapper == null) {
+            return null;
+        }
+        return (String) property(wrapper, "org.opentest4j.ValueWrapper", "getStringRepresentation");
     }
 
     private static List<String> typesOf(Throwable error) {
@@ -69,10 +83,10 @@ final class Failures {
     }
 
     /** Calls a getter of a type that the boot class loader does not know. Returns null for any other type. */
-    private static Object property(Throwable error, String typeName, String getter) {
+    private static Object property(Object owner, String typeName, String getter) {
         try {
-            Class<?> type = Class.forName(typeName, false, error.getClass().getClassLoader());
-            return type.isInstance(error) ? type.getMethod(getter).invoke(error) : null;
+            Class<?> type = Class.forName(typeName, false, owner.getClass().getClassLoader());
+            return type.isInstance(owner) ? type.getMethod(getter).invoke(owner) : null;
         } catch (ReflectiveOperationException unknownType) {
             return null;
         }

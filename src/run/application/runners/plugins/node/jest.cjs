@@ -14,11 +14,41 @@ const { watchTraces } = require("./timer-errors.cjs");
 
 /**
  * @typedef {{ name: string, children: (Block | Test)[] }} Block
- * @typedef {{ name: string, fn: Function, errors: unknown[], mode?: string, concurrent?: boolean }} Test
- * @typedef {{ name: string, test?: Test, hook?: { type: string }, error?: unknown }} Event
- * @typedef {{ rootDescribeBlock: Block, currentlyRunningTest?: Test, unhandledErrors: unknown[] }} State
+ * @typedef {{ name: string, fn: Function, errors: unknown[], mode?: string, concurrent?: boolean, timeout?: number }} Test
+ * @typedef {{ name: string, test?: Test, hook?: { type: string, timeout?: number }, error?: unknown }} Event
+ * @typedef {{ rootDescribeBlock: Block, currentlyRunningTest?: Test, unhandledErrors: unknown[], testTimeout: number }} State
  * @typedef {{ attempt: InstanceType<typeof Attempt>, errorCount: number }} Progress
  */
+
+// Timers count whole milliseconds, so they can fire that much early.
+const TIMER_TOLERANCE_MS = 2;
+
+/**
+ * When each running test or hook times out.
+ * @type {WeakMap<object, number>}
+ */
+const deadlines = new WeakMap();
+/**
+ * What Jest's timers have rejected with.
+ * @type {Set<unknown>}
+ */
+const timeouts = new Set();
+
+/**
+ * Jest's timer rejects with a mere text, so only the time tells it from one that a test has thrown.
+ * @param {Event} event
+ * @param {State} state
+ */
+function watchDeadlines(event, state) {
+  const step = event.hook ?? event.test;
+  if (!step) return;
+  if (event.name === "hook_start" || event.name === "test_fn_start") {
+    deadlines.set(step, performance.now() + (step.timeout || state.testTimeout) - TIMER_TOLERANCE_MS);
+  }
+  if (typeof event.error === "string" && performance.now() >= (deadlines.get(step) ?? Infinity)) {
+    timeouts.add(event.error);
+  }
+}
 
 /**
  * Returns the error of an entry in a list of errors, and the type that it implies.
@@ -27,9 +57,7 @@ const { watchTraces } = require("./timer-errors.cjs");
  */
 function unwrap(entry) {
   const error = Array.isArray(entry) ? entry[0] : entry;
-  // Jest's timer rejects with a mere text, and leaves no other trace.
-  const isTimeout = typeof error === "string" && error.startsWith("Exceeded timeout of ");
-  return [error, isTimeout ? "TimeoutError" : undefined];
+  return [error, timeouts.has(error) ? "TimeoutError" : undefined];
 }
 
 /** Follows the tests of one file. */
@@ -115,6 +143,7 @@ class FileObserver {
    * @param {State} state
    */
   handle(event, state) {
+    watchDeadlines(event, state);
     if (event.name === "run_start") this.select(state.rootDescribeBlock, this.titles);
     if (event.name === "error") this.uncaught.add(event.error);
     if (event.name === "teardown") {

@@ -33,6 +33,11 @@ const attempts = new WeakMap();
 const failedPhases = new WeakMap();
 /** @type {WeakSet<Test>} */
 const ended = new WeakSet();
+/**
+ * The causes of the timeouts so far. Of a hook's error, the runner passes on only the cause.
+ * @type {Set<unknown>}
+ */
+const timeouts = new Set();
 
 /** @param {Test} test */
 function kindOf(test) {
@@ -72,7 +77,7 @@ function enclosingAttempt(test) {
  * @returns {[unknown, string | undefined]}
  */
 function unwrap(error) {
-  if (error.failureType === "testTimeoutFailure") return [error, "TimeoutError"];
+  if (timeouts.has(error.cause)) return [error, "TimeoutError"];
   // The runner's own failures have their message as their cause.
   const isOwn = typeof error.cause === "string" && error.failureType !== "testCodeFailure";
   return [isOwn || error.cause === undefined ? error : error.cause, undefined];
@@ -106,16 +111,8 @@ function endTest(test) {
   // The runner has not yet added the failures of subtests, which have their own events.
   if (test.passed || !test.error) return attempt.end("passed");
   const [error, type] = unwrap(test.error);
-  attempt.failures = failuresOf(error, failedPhases.get(test), isTimedOutHook(test.error) ? "TimeoutError" : type);
+  attempt.failures = failuresOf(error, failedPhases.get(test), type);
   attempt.end("failed");
-}
-
-/**
- * The runner keeps only the text of a hook's timeout.
- * @param {NonNullable<Test["error"]>} error
- */
-function isTimedOutHook(error) {
-  return error.failureType === "hookFailed" && /^test timed out after \d+ms$/.test(String(error.cause));
 }
 
 /** @param {Test} test */
@@ -127,7 +124,7 @@ function end(test) {
   if (kind !== "Suite" && kind !== "Root") return;
   if (!test.error || test.error.failureType === "cancelledByParent") return;
   const [error, type] = unwrap(test.error);
-  reportCrash(error, "setup", isTimedOutHook(test.error) ? "TimeoutError" : type);
+  reportCrash(error, "setup", type);
 }
 
 /** @param {any} prototype The prototype of `Test`. */
@@ -142,7 +139,8 @@ function adapt(prototype) {
     const attempt = hook === "afterEach" ? context.getStore() : hook === "after" ? attempts.get(owner) : undefined;
     attempt?.enter("teardown");
   });
-  before(prototype, "fail", (test) => {
+  before(prototype, "fail", (test, error) => {
+    if (error?.failureType === "testTimeoutFailure" && error.cause) timeouts.add(error.cause);
     if (!test.error) failedPhases.set(test, attempts.get(test)?.phase);
   });
   before(prototype, "postRun", end);

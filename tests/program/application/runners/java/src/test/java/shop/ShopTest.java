@@ -48,6 +48,6 @@ class ShopTest {
 
     @Test
     void wrongAmount() {
-        assertEquals(400, 500);
+        assertEquals(400, 500, "the total of order 201");
     }
 }
