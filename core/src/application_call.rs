@@ -45,7 +45,8 @@ pub struct ApplicationCall {
     pub senders: Vec<Sender>,
 }
 
-/// One way through the project's code that leads to a call. Without a plugin, all occurrences have the same sender.
+/// One way through the project's code and a library that leads to a call. Without a plugin, all occurrences have the same
+/// sender.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct Sender {
@@ -56,6 +57,9 @@ pub struct Sender {
     /// Its places as `path:line`, innermost first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub frames: Vec<String>,
+    /// Drivers differ in what they retry, so the same lines are another way with another one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub library: String,
     /// Whether `--changed-since` has left it out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_unchanged: bool,

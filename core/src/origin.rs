@@ -22,6 +22,9 @@ pub struct Origin {
     /// Places in the project as `path:line`, innermost first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub frames: Vec<String>,
+    /// The installed package that wrote to the socket, such as a driver.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub library: String,
 }
 
 /// Whose call it is.
@@ -40,12 +43,22 @@ pub enum Role {
 impl Origin {
     /// What the caller is to the test.
     pub fn role(&self) -> Role {
-        match (self.phase, self.frames.first()) {
+        match (self.phase, self.own_frames().first()) {
             (Some(TestPhase::Setup | TestPhase::Teardown), _) => Role::Fixture,
             (Some(TestPhase::Call), Some(innermost)) if is_helper(innermost) => Role::Fixture,
             (_, Some(innermost)) if is_test_code(innermost) => Role::Test,
             _ => Role::Application,
         }
+    }
+
+    /// Its frames without those of a wrapper: code that the suite has put between the application and its driver. A
+    /// callback in the test's own file is no wrapper.
+    pub fn own_frames(&self) -> &[String] {
+        let wrapper_length = self.frames.iter().take_while(|frame| is_test_code(frame)).count();
+        let (wrapper, callers) = self.frames.split_at(wrapper_length);
+        let test = callers.iter().rfind(|frame| is_test_code(frame));
+        let is_wrapper = test.is_some_and(|test| wrapper.iter().all(|frame| path_of(frame) != path_of(test)));
+        if is_wrapper { callers } else { &self.frames }
     }
 
     /// The test in whose body it was sent.
@@ -66,7 +79,7 @@ impl Origin {
 
     /// The way through the code that has led to the call. Tests that take the same way through the application share it.
     pub fn path(&self) -> Vec<&str> {
-        let frames = self.frames.iter().map(String::as_str);
+        let frames = self.own_frames().iter().map(String::as_str);
         match self.role() {
             Role::Fixture => Vec::new(),
             _ if self.frames.is_empty() => Vec::from_iter(self.body()),
@@ -103,7 +116,7 @@ mod tests {
 
     fn origin(phase: TestPhase, frames: &[&str]) -> Origin {
         let frames = frames.iter().map(|frame| (*frame).into()).collect();
-        Origin { test: Some("t".into()), phase: Some(phase), frames }
+        Origin { test: Some("t".into()), phase: Some(phase), frames, ..Origin::default() }
     }
 
     #[test]
@@ -119,5 +132,13 @@ mod tests {
         assert_eq!(origin(TestPhase::Setup, &["shop/db.py:3"]).role(), Role::Fixture);
         assert_eq!(origin(TestPhase::Call, &["internal/testutil/seed.go:3"]).role(), Role::Fixture);
         assert_eq!(origin(TestPhase::Call, &[]).path(), ["t"]);
+    }
+
+    #[test]
+    fn a_wrapper_around_the_driver_hides_no_call_of_the_application() {
+        let wrapped = origin(TestPhase::Call, &["test/audit.ts:7", "src/db.ts:3", "test/sendTest.ts:5"]);
+        assert_eq!((wrapped.role(), wrapped.path()), (Role::Application, vec!["src/db.ts:3"]));
+        let callback = origin(TestPhase::Call, &["db_test.go:7", "transaction.go:3", "db_test.go:5"]);
+        assert_eq!(callback.role(), Role::Test);
     }
 }

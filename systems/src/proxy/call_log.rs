@@ -140,10 +140,11 @@ fn change(seen: &Seen) -> Change {
 /// The position of a message's sender among those of its call. It is added if it is new.
 fn sender(senders: &mut Vec<Sender>, seen: &Seen) -> usize {
     let way = seen.origin.path();
-    let digest = || format!("{:08x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(&way) as u32);
-    let path = if way.is_empty() { String::new() } else { digest() };
-    let frames = seen.origin.frames.iter().take(way.len()).cloned().collect();
-    let mut own = Sender { role: seen.origin.role(), path, frames, ..Sender::default() };
+    let frames = Vec::from_iter(seen.origin.own_frames().iter().take(way.len()).cloned());
+    let library = if frames.is_empty() { String::new() } else { seen.origin.library.clone() };
+    let digest = BuildHasherDefault::<DefaultHasher>::default().hash_one((&way, &library));
+    let path = if way.is_empty() { String::new() } else { format!("{:08x}", digest as u32) };
+    let mut own = Sender { role: seen.origin.role(), path, frames, library, ..Sender::default() };
     let find = |senders: &[Sender], own: &Sender| {
         senders.iter().position(|known| known.role == own.role && known.path == own.path)
     };

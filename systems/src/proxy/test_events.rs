@@ -185,7 +185,7 @@ impl Reader {
         let origin = only.map(|((_, test), (phase, _))| Origin {
             test: Some(test.clone()),
             phase: Some(*phase),
-            frames: Vec::new(),
+            ..Origin::default()
         });
         origin.unwrap_or_default().into()
     }

@@ -53,6 +53,23 @@ fn gate_only_a_correct_suite_is_valid_and_only_its_changed_function_gets_faults(
 }
 
 #[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_the_same_lines_get_a_fault_with_each_driver() {
+    let Some(project) = counter() else { return };
+    project.write("ledger.py", "def refund(driver, number):\n    driver.refund(number)\n");
+    project.write("test_drivers.py", include_str!("test_drivers.py"));
+    std::fs::create_dir(project.directory().join("site-packages")).expect("our own directory");
+    let driver = include_str!("refunds.py");
+    project.write("site-packages/careful.py", &driver.replace("RETRIES", "NEVER"));
+    project.write("site-packages/eager.py", driver);
+    let hunt = |variables: &str| {
+        project.run(&format!("hunt campaign.toml -- env {variables} python3 -m unittest test_drivers"))
+    };
+    hunt("RETRIES=1").expect(1, &["duplicate-write", "test_slower_driver"]);
+    hunt("").expect(0, &["0 unknown"]);
+}
+
+#[test]
 fn a_revision_that_git_does_not_know_is_refused() {
     let Some(project) = shop() else { return };
     let hunt = project.run("hunt campaign.toml --changed-since=--output=x -- true");

@@ -8,7 +8,7 @@ fn sender(role: Role, path: &str, nth: u64) -> Sender {
     let reply = Occurrence { reply: Some(Reply::Value), change: Change::Committed, ..request.clone() };
     let firsts = vec![request, reply];
     let frames = Vec::from_iter((!path.is_empty()).then(|| "shop.py:1".into()));
-    Sender { role, path: path.into(), frames, firsts, is_unchanged: false }
+    Sender { role, path: path.into(), frames, firsts, ..Sender::default() }
 }
 
 fn call(name: &str, senders: Vec<Sender>) -> ApplicationCall {

@@ -109,6 +109,7 @@ fn is_observed(project: Option<Project>, command: &str, ran: u64, mistake: &str)
     assert_eq!(sender["role"], "application");
     let line = sender["frames"][0].as_str();
     assert!(line.is_some_and(|line| line.to_lowercase().contains("shop.")), "{sender}");
+    assert!(sender["library"].as_str().is_some_and(|library| library.contains("redis")), "{sender}");
 
     sample.with_lost_reply("lost", &[]).expect(0, &["which is allowed"]);
     sample.with_lost_reply("lost", &["assertion"]).expect(1, &["command/assertion-"]);
@@ -116,10 +117,13 @@ fn is_observed(project: Option<Project>, command: &str, ran: u64, mistake: &str)
 }
 
 fn node_is_observed(command: &str) -> Option<Sample> {
-    let sample = is_observed(node(), command, 8, "TypeError")?;
+    let sample = is_observed(node(), command, 11, "TypeError")?;
     let results = &sample.results;
     assert_eq!(sample.failure("driver timeout")["chain"][0]["is_from_timer"], true, "{results}");
     assert_eq!(sample.failure("own timer")["chain"][0]["is_from_timer"], Value::Null, "{results}");
+    for (test, is_timeout) in [("slow test", true), ("slow hook", true), ("thrown text", false)] {
+        assert_eq!(sample.failure(test)["chain"][0]["types"][0] == "TimeoutError", is_timeout, "{results}");
+    }
     Some(sample)
 }
 

@@ -11,6 +11,7 @@ import java.util.Map;
 final class Frames {
     private static final int MAX_FRAMES = 12;
     private static final List<String> EXTENSIONS = List.of(".java", ".kt", ".groovy", ".scala");
+    private static final List<String> PLATFORM_PACKAGES = List.of("elenchus", "java", "javax", "jdk", "sun");
     private static final List<String> OUTPUT_DIRECTORIES = List.of("build", "node_modules", "target");
 
     /** The relative paths of the project's sources, by file name. */
@@ -31,6 +32,20 @@ final class Frames {
             }
         }
         return frames;
+    }
+
+    /** Returns the start of the innermost package outside the JDK, or null if that is the project's own. */
+    static String libraryOf(StackTraceElement[] stack) {
+        for (StackTraceElement frame : stack) {
+            String[] parts = frame.getClassName().split("\\.");
+            if (pathOf(frame) != null) {
+                break;
+            }
+            if (parts.length > 2 && !PLATFORM_PACKAGES.contains(parts[0])) {
+                return parts[0] + "." + parts[1];
+            }
+        }
+        return null;
     }
 
     /** The directory must match the package, since a library may have a file of the same name. */

@@ -12,9 +12,9 @@ import java.util.WeakHashMap;
 
 /** Reports who writes to a TCP socket. */
 final class Sends {
-    private record Send(Tests.Caller caller, List<String> frames) {}
+    private record Send(Tests.Caller caller, List<String> frames, String library) {}
 
-    private static final Send UNKNOWN = new Send(new Tests.Caller(null, null), List.of());
+    private static final Send UNKNOWN = new Send(new Tests.Caller(null, null), List.of(), null);
     private static final Map<Object, Send> LAST_SENDS = Collections.synchronizedMap(new WeakHashMap<>());
 
     private Sends() {}
@@ -26,7 +26,9 @@ final class Sends {
         if (!(local instanceof InetSocketAddress address)) {
             return;
         }
-        Send send = new Send(Tests.caller(), Frames.of(new Throwable().getStackTrace()));
+        StackTraceElement[] stack = new Throwable().getStackTrace();
+        List<String> frames = Frames.of(stack);
+        Send send = new Send(Tests.caller(), frames, frames.isEmpty() ? null : Frames.libraryOf(stack));
         Send last = LAST_SENDS.put(socket, send);
         // Nothing is known about the connections of Maven and Gradle themselves, so they cause no events.
         if (send.equals(last == null ? UNKNOWN : last)) {
@@ -36,6 +38,7 @@ final class Sends {
                 .put("port", address.getPort())
                 .put("test", send.caller().test())
                 .put("phase", send.caller().phase())
-                .put("frames", send.frames().isEmpty() ? null : send.frames()));
+                .put("frames", frames.isEmpty() ? null : frames)
+                .put("library", send.library()));
     }
 }

@@ -67,20 +67,34 @@ function captureStack() {
   return holder;
 }
 
+/** @param {{ stack?: unknown }} holder */
+function sitesOf(holder) {
+  const format = NativeError.prepareStackTrace;
+  try {
+    NativeError.prepareStackTrace = (_, callSites) => callSites;
+    return /** @type {NodeJS.CallSite[]} */ (holder.stack);
+  } finally {
+    NativeError.prepareStackTrace = format;
+  }
+}
+
 /**
  * Returns the project's places in a captured stack, including the callers that await it.
  * @param {{ stack?: unknown }} holder
  */
 function framesInStack(holder) {
-  const format = NativeError.prepareStackTrace;
-  let sites;
-  try {
-    NativeError.prepareStackTrace = (_, callSites) => callSites;
-    sites = /** @type {NodeJS.CallSite[]} */ (holder.stack);
-  } finally {
-    NativeError.prepareStackTrace = format;
-  }
-  return sites.flatMap((site) => sourcePlace(site, format)).slice(0, MAX_FRAMES);
+  const places = sitesOf(holder).flatMap((site) => sourcePlace(site, NativeError.prepareStackTrace));
+  return places.slice(0, MAX_FRAMES);
+}
+
+/**
+ * Returns the innermost installed package in a captured stack, unless the project's own code is further in.
+ * @param {{ stack?: unknown }} holder
+ */
+function libraryInStack(holder) {
+  const files = sitesOf(holder).map((site) => site.getFileName() ?? "");
+  const innermost = files.find((file) => file.includes("/node_modules/") || projectPath(file));
+  return /.*\/node_modules\/((@[^/]+\/)?[^/]+)/.exec(innermost ?? "")?.[1];
 }
 
 /**
@@ -100,4 +114,4 @@ function sourcePlace(site, format) {
   return place;
 }
 
-module.exports = { captureStack, framesInStack, framesInTrace, relativePath };
+module.exports = { captureStack, framesInStack, framesInTrace, libraryInStack, relativePath };

@@ -6,7 +6,7 @@ const { createHook, executionAsyncResource } = require("node:async_hooks");
 const { subscribe } = require("node:diagnostics_channel");
 const { Socket } = require("node:net");
 const { before, report, safely } = require("./events.cjs");
-const { captureStack, framesInStack } = require("./frames.cjs");
+const { captureStack, framesInStack, libraryInStack } = require("./frames.cjs");
 const { dispatchSocketFailure } = require("./socket-errors.cjs");
 const { currentCaller } = require("./tests.cjs");
 
@@ -49,10 +49,11 @@ function connectionOf(socket) {
 
 /**
  * Returns the project's places that caused the current write.
+ * @param {{ stack?: unknown }} stack
  * @param {number} chunks
  */
-function senderFrames(chunks) {
-  const frames = framesInStack(captureStack());
+function senderFrames(stack, chunks) {
+  const frames = framesInStack(stack);
   const origin = origins.get(executionAsyncResource());
   if (frames.length > 0 || !origin) return frames;
   // Drivers use `setImmediate` to batch the commands of several callers, and only the first is known.
@@ -70,8 +71,9 @@ function reportSend(socket, chunks) {
   // `node:http` keeps the current request in its socket.
   const request = requests.get(connection.request ?? Reflect.get(socket, "_httpMessage"));
   const creator = request ? framesInStack(request) : [];
-  const frames = creator.length > 0 ? creator : senderFrames(chunks);
-  const send = { ...currentCaller(), frames: frames.length > 0 ? frames : undefined };
+  const stack = request && creator.length > 0 ? request : captureStack();
+  const frames = creator.length > 0 ? creator : senderFrames(stack, chunks);
+  const send = { ...currentCaller(), ...(frames.length > 0 && { frames, library: libraryInStack(stack) }) };
   const reportIfNew = () => {
     const port = socket.localPort;
     const text = JSON.stringify([port, send]);

@@ -77,6 +77,17 @@ def places(lines: Iterable[tuple[FrameType, int]]) -> list[str]:
     return [f"{path}:{line}" for path, line in found if path and line][:_MAX_FRAMES]
 
 
+def _library(frame: FrameType) -> str | None:
+    """Returns the innermost installed package in a stack, unless the project's own code is further in."""
+    for caller in stack(frame):
+        filename = caller.f_code.co_filename
+        if project_path(filename):
+            break
+        if "-packages/" in filename:
+            return filename.rpartition("-packages/")[2].partition("/")[0].removesuffix(".py")
+    return None
+
+
 def _encode(value: object) -> str:
     if isinstance(value, str):
         # A lone surrogate would make the line invalid for the reader.
@@ -177,13 +188,14 @@ class Suite:
         if not self.is_child_of_test:
             _emit("crash", failures=failures)
 
-    def send(self, port: int | None) -> None:
+    def send(self, port: int | None, native_library: str | None = None) -> None:
         # Finding a frame's line is slow, so this is done for the project's frames only.
         own = [frame for frame in stack(sys._getframe()) if project_path(frame.f_code.co_filename)]
         frames = places((frame, frame.f_lineno) for frame in own)
-        send = (port, self.test, self.phase, frames)
+        library = native_library or _library(sys._getframe())
+        send = (port, self.test, self.phase, frames, library)
         if send != self._last_send:
-            _emit("send", port=port, test=self.test, phase=self.phase, frames=frames)
+            _emit("send", port=port, test=self.test, phase=self.phase, frames=frames, library=library)
             self._last_send = send
 
     def leave_parent(self) -> None:

@@ -59,11 +59,11 @@ def _on_call(_code: CodeType, _offset: int, function: Any, first_argument: objec
     is_bound = kind is MethodType or kind is BuiltinMethodType or kind is MethodWrapperType
     receiver = function.__self__ if is_bound else first_argument
     if id(function) in _connectors or id(receiver) in _classes:
-        _report(None)
+        _report(None, function if id(function) in _connectors else receiver)
         return None
     for base in type(receiver).__mro__:
         if id(base) in _classes:
-            _report(receiver)
+            _report(receiver, base)
             return None
     # The next test may call the real driver from here.
     if getattr(kind, "__module__", None) == "unittest.mock":
@@ -72,14 +72,15 @@ def _on_call(_code: CodeType, _offset: int, function: Any, first_argument: objec
 
 
 @harmless
-def _report(receiver: Any) -> None:
+def _report(receiver: Any, part_of_driver: object) -> None:
+    library = _package(part_of_driver.__module__)
     connection = getattr(receiver, "connection", receiver)
     if hasattr(type(connection), "fileno"):
-        suite.send(_local_port(connection.fileno()))
+        suite.send(_local_port(connection.fileno()), library)
     elif hasattr(type(connection), "socket"):
-        suite.send(_local_port(connection.socket))
+        suite.send(_local_port(connection.socket), library)
     else:
-        suite.send(None)
+        suite.send(None, library)
 
 
 def _local_port(descriptor: int) -> int:
