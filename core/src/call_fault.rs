@@ -74,6 +74,11 @@ impl Action {
         matches!(self, Action::Restart | Action::Outage | Action::Failover)
     }
 
+    /// Whether a worker can do nothing while it lasts.
+    pub fn stops_work(self) -> bool {
+        self.stops_server() || self == Action::KillCaller
+    }
+
     /// Whether it may last for many seconds.
     pub fn is_slow(self) -> bool {
         matches!(self, Action::DelayReply | Action::Silence | Action::Outage | Action::Failover)

@@ -9,7 +9,6 @@ use crate::settings::quantity::Span;
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, Setting};
 use crate::store::results::{Rows, scopes, sweep};
-use elenchus_core::call_fault::Action;
 use elenchus_core::random::Seed;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -79,10 +78,10 @@ impl<'a> Plans<'a> {
         if !is_repeatable && tests_ran > 0 {
             keys.push(("tests-min", json!(tests_ran)));
         }
-        // Without the key, a test that fails after an outage is never a violation. A sweep tells late from lost itself.
-        let has_outage = faults.iter().any(|fault| fault.action == Action::Outage);
+        // Without the key, a test that fails after a long downtime is no violation. A sweep tells late from lost itself.
+        let has_downtime = faults.iter().any(|fault| fault.action.stops_work());
         let has_workers = self.base.application.as_ref().is_some_and(|it| !it.worker.is_empty());
-        let patience = patience.or((has_outage && has_workers).then_some(Duration::ZERO));
+        let patience = patience.or((has_downtime && has_workers).then_some(Duration::ZERO));
         keys.extend(patience.map(|patience| ("patience", json!(Span(patience)))));
         self.plan(trial, keys)
     }

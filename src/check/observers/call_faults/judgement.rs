@@ -13,6 +13,7 @@ use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::origin::{Origin, Role};
 use elenchus_core::verdict::Validity;
+use std::time::Duration;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
 const PROMPT_MS: u64 = 1_500;
@@ -79,7 +80,7 @@ impl<'e> Evidence<'e> {
     pub fn story(&self) -> String {
         let of_hit = |hit: &Hit| {
             let mut clauses = vec![hit.fault.to_string()];
-            clauses.extend(hit.origin.frames.first().map(|line| format!("the call came from {line}")));
+            clauses.extend(hit.origin.own_frames().first().map(|line| format!("the call came from {line}")));
             clauses
                 .extend((!hit.detail.is_empty()).then(|| format!("the script calls {}", code(&hit.detail))));
             clauses.extend(hit.overtaken_by.iter().map(|next| {
@@ -228,10 +229,11 @@ impl<'e> Evidence<'e> {
                 doubt(format!("{failed}, after an error with {}", code(&message)), Outcome::Undecided)
             }
             _ if run.has_hung => violation("hang", or_late),
-            ErrorKind::Assertion | ErrorKind::Timeout if self.may_have_waited_through_outage() => {
+            ErrorKind::Assertion | ErrorKind::Timeout if let Some(downtime) = self.awaited_downtime() => {
                 let advice =
                     "to tell late work from lost work, run it again with `--set application.patience=1m`";
-                let sentence = format!("{failed}, after an outage of {}; {advice}", Span(OUTAGE_TIME));
+                let sentence =
+                    format!("{failed}, after the workers had been held up for {downtime}; {advice}");
                 (judged(Validity::Unknown, UNFINISHED, sentence), or_late)
             }
             _ if self.has_outlasted_run() => {
@@ -365,13 +367,20 @@ impl<'e> Evidence<'e> {
         self.control_hits <= stop || !self.runs.iter().any(has_passed)
     }
 
-    /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.
-    fn may_have_waited_through_outage(&self) -> bool {
-        let is_outage = |hit: &Hit| hit.fault.action == Action::Outage && hit.before_end_ms > PROMPT_MS;
-        self.has_workers
-            && !self.has_patience
-            && self.duplicate().is_none()
-            && self.hits.iter().any(is_outage)
+    /// No worker can finish anything while it or its server is down, so a test with a short deadline fails whatever they
+    /// do. A container can take seconds to restart.
+    fn awaited_downtime(&self) -> Option<Span> {
+        if !self.has_workers || self.has_patience || self.duplicate().is_some() {
+            return None;
+        }
+        let of_hit = |hit: &Hit| match (hit.fault.action, hit.lasted_ms) {
+            (Action::Outage, _) => Some(OUTAGE_TIME),
+            (action, Some(ms)) if action.stops_work() && 2 * ms > hit.before_end_ms => {
+                Some(Duration::from_millis(ms))
+            }
+            _ => None,
+        };
+        self.hits.iter().filter(|hit| hit.before_end_ms > PROMPT_MS).find_map(of_hit).map(Span)
     }
 
     fn explains_timeout(&self) -> bool {

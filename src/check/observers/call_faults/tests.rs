@@ -152,6 +152,15 @@ fn a_test_that_waits_through_an_outage_accuses_the_workers_only_if_their_time_is
 }
 
 #[test]
+fn a_restart_that_takes_most_of_the_wait_of_a_test_accuses_no_worker() {
+    for action in [Action::KillCaller, Action::Restart] {
+        let lasting = |ms| Hit { before_end_ms: 6_200, lasted_ms: Some(ms), ..hit(action) };
+        expect(&lasting(3_800), &recovers(Assertion), Unknown, None);
+        expect(&lasting(1_200), &recovers(Assertion), Invalid, Some("assertion"));
+    }
+}
+
+#[test]
 fn a_bare_summary_of_the_tests_cannot_be_accepted() {
     let reset = hit(Action::Reset);
     let mut runs = recovers(Other);
