@@ -28,9 +28,9 @@ impl Effect {
 pub(crate) struct Write {
     /// The name of the call that contained it.
     pub call: String,
-    /// Of its text and parameters. For a pop or a Redis script, also of its reply.
+    /// Of its text and parameters. For a pop, also of its reply.
     pub digest: u64,
-    /// Whether a repetition may leave the same data, as with `SET`, or with a poll whose reply reports nothing.
+    /// Whether a repetition may leave the same data, as with `SET`, or with a script that may only poll.
     pub is_idempotent: bool,
 }
 

@@ -22,7 +22,7 @@ enum Sign {
     Popped,
     /// The same after the name of a stream or a cursor, which is there even if it has taken nothing.
     Claimed,
-    /// The reply of a script tells little. A different one belongs to a different write, and an empty one may be a poll's.
+    /// The reply of a script tells nothing. Only its text can.
     Script,
 }
 
@@ -65,7 +65,7 @@ const WRITING: [(Rule, &str); 8] = [
          SPOP XCLAIM ZMPOP ZPOPMAX ZPOPMIN",
     ),
     (cumulative(Sign::Claimed), "XAUTOCLAIM XREADGROUP"),
-    (cumulative(Sign::Script), "EVAL EVALSHA FCALL"),
+    (idempotent(Sign::Script), "EVAL EVALSHA FCALL"),
 ];
 
 static RULES: LazyLock<HashMap<&str, Rule>> = LazyLock::new(|| {
@@ -75,6 +75,11 @@ static RULES: LazyLock<HashMap<&str, Rule>> = LazyLock::new(|| {
 /// `verb` is in upper case.
 pub(super) fn can_write(verb: &str) -> bool {
     RULES.contains_key(verb)
+}
+
+/// Whether each success of this command adds to the data again.
+pub(super) fn always_adds(verb: &str) -> bool {
+    RULES.get(verb).is_some_and(|rule| rule.sign == Sign::NotNull && !rule.is_idempotent)
 }
 
 /// What is remembered about a command until its reply.
@@ -114,9 +119,8 @@ impl Command {
         self.script.as_deref().and_then(scripts::known).is_some_and(|script| !script.can_write)
     }
 
-    /// A driver may send only the hash of a script, which is then unknown.
-    fn may_skip_writes(&self) -> bool {
-        self.script.as_deref().and_then(scripts::known).is_none_or(|script| script.has_branches)
+    fn has_adding_script(&self) -> bool {
+        self.script.as_deref().and_then(scripts::known).is_some_and(|script| script.always_adds)
     }
 
     /// `None` unless it can write.
@@ -144,11 +148,11 @@ impl Command {
             return None;
         }
         let digest = match sign {
-            Sign::Popped | Sign::Claimed | Sign::Script => Digest::of_all(&[request, reply.digest.finish()]),
-            Sign::Any | Sign::NotNull | Sign::PositiveNumber => request,
+            Sign::Popped | Sign::Claimed => Digest::of_all(&[request, reply.digest.finish()]),
+            Sign::Any | Sign::NotNull | Sign::PositiveNumber | Sign::Script => request,
         };
-        let may_be_empty_poll = sign == Sign::Script && !reply.has_content && self.may_skip_writes();
-        Some(Write { call: call.into(), digest, is_idempotent: is_idempotent || may_be_empty_poll })
+        let is_idempotent = is_idempotent && !self.has_adding_script();
+        Some(Write { call: call.into(), digest, is_idempotent })
     }
 }
 

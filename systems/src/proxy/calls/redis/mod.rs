@@ -178,7 +178,7 @@ impl Redis {
         let shape = match value.tag {
             Some(b'-' | b'!') => Shape::Error,
             _ if matches!(self.pending.first()?, Awaited::Refusal(_)) => Shape::Error,
-            _ if value.has_content() => Shape::Value,
+            _ if value.has_content => Shape::Value,
             _ => Shape::Empty,
         };
         match self.pending.reply(shape)? {

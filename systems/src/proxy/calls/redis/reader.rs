@@ -17,17 +17,13 @@ pub(super) struct Value {
     pub tag: Option<u8>,
     /// Its first strings.
     pub words: Vec<Vec<u8>>,
+    /// Whether it has anything but empty strings, zeros and nulls.
+    pub has_content: bool,
     /// Whether it is the error by which the server asks for the text of a script.
     pub asks_for_script: bool,
     /// For a command, without its verb and its first argument. For the reply to `EXEC`, `items` has it instead.
     pub summary: Summary,
     pub items: Vec<Summary>,
-}
-
-impl Value {
-    pub fn has_content(&self) -> bool {
-        self.summary.has_content || self.items.iter().any(|item| item.has_content)
-    }
 }
 
 /// The strings and numbers in a value, however they are nested.
@@ -37,8 +33,6 @@ pub(super) struct Summary {
     /// How many there are. A null is none.
     pub count: usize,
     pub has_positive_number: bool,
-    /// Whether it has anything but empty strings, zeros and nulls.
-    pub has_content: bool,
     pub digest: Digest,
 }
 
@@ -101,8 +95,8 @@ impl Reader {
     }
 
     fn add_string(&mut self, string: &[u8], overflow: Option<u64>, reading: Reading) {
-        let Value { words, summary, .. } = &mut self.value;
-        summary.has_content |= !string.is_empty();
+        let Value { words, has_content, summary, .. } = &mut self.value;
+        *has_content |= !string.is_empty();
         summary.count += 1;
         // The verb may be in any case, and the first argument may be a script or its hash.
         if reading != Reading::Command || words.len() >= 2 {
@@ -115,8 +109,8 @@ impl Reader {
     }
 
     fn add_line(&mut self, tag: u8, line: &[u8]) {
-        let summary = &mut self.value.summary;
-        summary.has_content |= line != b"0" && line != b"f";
+        let Value { has_content, summary, .. } = &mut self.value;
+        *has_content |= line != b"0" && line != b"f";
         summary.count += 1;
         summary.has_positive_number |= tag == b':' && matches!(line, [b'1'..=b'9', ..]);
         summary.digest.field(line);

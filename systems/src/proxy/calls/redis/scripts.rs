@@ -4,7 +4,7 @@
 
 use super::super::names;
 use super::super::pieces::KEPT_MAX;
-use super::commands::can_write;
+use super::commands::{always_adds, can_write};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,6 +13,8 @@ const SCRIPTS_MAX: usize = 4 << 10;
 const SHOWN_COMMANDS_MAX: usize = 5;
 const COMMAND_BYTES_MAX: usize = 24;
 const HASH_CHARS: usize = 40;
+/// The code after one of these keywords may not run.
+const BRANCHES: [&str; 7] = ["and", "for", "function", "if", "or", "repeat", "while"];
 
 static SCRIPTS: Mutex<BTreeMap<String, Script>> = Mutex::new(BTreeMap::new());
 
@@ -21,8 +23,8 @@ pub(super) struct Script {
     /// Its first distinct commands, such as `HSET, LPUSH`.
     pub commands: String,
     pub can_write: bool,
-    /// Whether it has a condition or a loop, so that it may skip its writes.
-    pub has_branches: bool,
+    /// Whether it calls a command such as `INCR` before any branch. Any other script may be a poll or a read.
+    pub always_adds: bool,
 }
 
 /// Returns its hash.
@@ -59,6 +61,7 @@ fn read(text: &[u8]) -> Script {
     let mut shown = Vec::new();
     // The end of a very long script is not seen.
     let mut writes = text.len() >= KEPT_MAX;
+    let mut adds = false;
     for (at, call) in code.match_indices("call") {
         let before = &code[..at];
         let after = code[at + call.len()..].trim_start();
@@ -72,13 +75,16 @@ fn read(text: &[u8]) -> Script {
             continue;
         };
         writes |= can_write(&command);
+        adds |= always_adds(&command) && !has_branch(before);
         if shown.len() < SHOWN_COMMANDS_MAX && !shown.contains(&command) {
             shown.push(command);
         }
     }
-    let mut words = code.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-    let has_branches = words.any(|word| matches!(word, "if" | "for" | "while"));
-    Script { commands: shown.join(", "), can_write: writes, has_branches }
+    Script { commands: shown.join(", "), can_write: writes, always_adds: adds }
+}
+
+fn has_branch(code: &str) -> bool {
+    code.split(|it: char| !it.is_ascii_alphanumeric() && it != '_').any(|word| BRANCHES.contains(&word))
 }
 
 /// Whether the code before `call` gives that function a name by which its uses will not be found.

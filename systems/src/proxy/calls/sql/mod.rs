@@ -36,7 +36,7 @@ struct Statement {
     digest: u64,
     is_idempotent: bool,
     is_pop: bool,
-    /// Whether it is a `WITH` that returns a count, and so has a row even if it has changed none.
+    /// Whether it is a `WITH` that returns a count or a truth value, and so has a row even if it has changed none.
     is_counting: bool,
     /// Whether it is a read that waits for the locks of its rows.
     is_locking_read: bool,
@@ -147,7 +147,7 @@ impl Statement {
             digest: digest.finish(),
             is_idempotent: idempotence::is_idempotent(words),
             is_pop,
-            is_counting: is_read && has_pair("SELECT", &["COUNT"]),
+            is_counting: is_read && has_pair("SELECT", &["COUNT", "EXISTS"]),
             is_locking_read: is_read && waits && has_pair("FOR", &["UPDATE", "SHARE"]),
             isolation: isolation::set_by(words),
         }

@@ -208,14 +208,14 @@ fn redis() -> Case {
     let queued = "+OK\n+QUEUED\n+QUEUED\n+QUEUED\n+QUEUED\n";
     add(&transaction, &format!("{queued}*4\n:1\n:0\n-WRONGTYPE\n$1\n0\n"), "ac");
     add(&transaction, &format!("{queued}*-1\n"), "-");
-    add(&[&by_text, &by_hash, &by_hash, &by_hash], ":1\n:1\n:0\n-ERR\n", "h h i -");
+    add(&[&by_text, &by_hash, &by_hash, &by_hash], ":1\n:1\n:0\n-ERR\n", "h h h -");
     add(
         &["EVAL redis.call('GET','k') 0", "EVAL redis.call(ARGV[1]) 0 DEL", "EVALSHA 0123 0"],
         ":1\n:1\n:1\n",
-        "- j k",
+        "- I J",
     );
-    let poll = "EVAL if(redis.call('RPOP','jobs'))then(return(1))end 0";
-    add(&[poll; 3], ":1\n$-1\n:0\n", "l M N");
+    let poll = "EVAL if(redis.call('RPOP','jobs'))then(redis.call('INCR','taken'))end 0";
+    add(&[poll; 2], "$-1\n$-1\n", "K K");
     add(&["CLIENT REPLY SKIP", "GET k", "RPUSH jobs x"], ":1\n", "a");
     add(&["CLIENT REPLY OFF", "DECR n", "CLIENT REPLY ON", "RPUSH jobs y"], "+OK\n:1\n", "- b");
     case
