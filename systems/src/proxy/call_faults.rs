@@ -132,6 +132,11 @@ impl CallFaults {
             .any(|fault| fault.caller == caller && Editor::carries_out(fault.action))
     }
 
+    /// Whether a fault has yet to hit a reply to this caller.
+    pub(super) fn awaits_reply(&self, caller: &str) -> bool {
+        locked(&self.0).pending.iter().any(|fault| fault.caller == caller && !fault.action.is_at_request())
+    }
+
     pub(super) fn connection(&self, caller: &str, node: &NodeId) -> Connection {
         let mut state = locked(&self.0);
         state.connections += 1;

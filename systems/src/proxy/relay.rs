@@ -162,7 +162,7 @@ async fn forward(
                 reply = &reply[at..];
             }
             // A client that has left is no error here: its delayed request is still to be delivered.
-            if length == 0 || to_client.write_all(reply).await.is_err() {
+            if to_client.write_all(reply).await.is_err() || length == 0 {
                 let _ = to_client.shutdown().await;
                 return Ok(());
             }

@@ -52,6 +52,8 @@ struct State {
     delay: Option<Strike>,
     /// What becomes of further replies.
     delivery: Delivery,
+    /// The beginning of an error reply that a fault may yet hit.
+    begun_error: Vec<u8>,
 }
 
 impl Tap {
@@ -65,6 +67,7 @@ impl Tap {
             last_request: Instant::now(),
             delay: None,
             delivery: Delivery::Delivered,
+            begun_error: Vec::new(),
         };
         let connection = caller.faults.connection(&caller.name, &caller.node);
         let setup = caller.faults.spared(&caller.name);
@@ -73,7 +76,7 @@ impl Tap {
 
     /// Returns the bytes to pass on, and the fault that cuts them short.
     pub fn watch<'b>(&self, side: Side, bytes: &'b [u8]) -> (Cow<'b, [u8]>, Option<Cut>) {
-        let State { conversation, editor, demotion, origin, last_request, delay, delivery } =
+        let State { conversation, editor, demotion, origin, last_request, delay, delivery, begun_error } =
             &mut *locked(&self.state);
         let Caller { server, log, faults, events, .. } = &self.caller;
         if side == Side::Client {
@@ -116,14 +119,29 @@ impl Tap {
             log.count(&seen);
             if cut.is_some() { None } else { refusal_of(&seen.message, refusal, demotion) }
         };
-        let passed = if let Some(editor) = editor {
+        let mut passed = if let Some(editor) = editor {
             let edited = editor.edit(conversation, side, bytes, &mut see);
             cut.iter_mut().for_each(|cut| cut.at = edited.length_of(cut.at));
+            start = edited.length_of(start);
             Cow::Owned(edited.bytes)
         } else {
             conversation.watch(side, bytes, &mut |message, position| _ = see(message, position));
             Cow::Borrowed(bytes)
         };
+        if side == Side::Server {
+            let is_open = cut.is_none() && !bytes.is_empty();
+            let must_hold = is_open && conversation.is_amid_error() && faults.awaits_reply(&self.caller.name);
+            // Unless a message has ended in these bytes, they go on with the one that is held.
+            let with_held = |at: usize| if at == 0 { 0 } else { at + begun_error.len() };
+            cut.iter_mut().for_each(|cut| cut.at = with_held(cut.at));
+            let held_from = must_hold.then(|| with_held(start));
+            if !begun_error.is_empty() {
+                passed = Cow::Owned([&std::mem::take(begun_error), &*passed].concat());
+            }
+            if let Some(at) = held_from {
+                *begun_error = passed.to_mut().split_off(at);
+            }
+        }
         if let Some(Cut { strike, .. }) =
             cut.as_ref().filter(|cut| cut.strike.fault.action == Action::DelayReply)
         {

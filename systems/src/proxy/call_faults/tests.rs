@@ -121,6 +121,28 @@ async fn a_write_in_a_transaction_that_never_commits_is_not_repeated() {
 }
 
 #[tokio::test]
+async fn an_error_that_postgres_sends_ahead_shares_the_fate_of_its_reply() {
+    let (error, ready) = (&b"E\0\0\0\x05\0"[..], &b"Z\0\0\0\x05I"[..]);
+    for (call, end, delivered) in [
+        ("INSERT x", ready, Vec::new()),
+        ("another call", ready, [error, ready].concat()),
+        // After a fatal error, the server just closes the connection.
+        ("INSERT x", b"", error.to_vec()),
+    ] {
+        let setup = Setup::new(&[(Action::LoseReply, call, 1)]).await;
+        let (mut client, mut server) = setup.connect().await;
+        pass(&mut client, &mut server, b"\0\0\0\x09\0\x03\0\0\0").await;
+        pass(&mut server, &mut client, ready).await;
+        pass(&mut client, &mut server, b"Q\0\0\0\x0dINSERT x\0").await;
+        server.write_all(error).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        server.write_all(end).await.unwrap();
+        drop(server);
+        assert_eq!(rest(&mut client).await.0, delivered, "{call}");
+    }
+}
+
+#[tokio::test]
 async fn a_delayed_reply_comes_when_its_caller_has_sent_the_next_call() {
     let setup = Setup::new(&[(Action::DelayReply, "GET k", 1)]).await;
     let (mut client, mut server) = setup.connect().await;

@@ -164,6 +164,11 @@ trait Decoder: Send {
         false
     }
 
+    /// See [`Conversation::is_amid_error`].
+    fn is_amid_error(&self) -> bool {
+        false
+    }
+
     /// Where the pieces that this side has sent end. The remaining methods serve only the [`Editor`].
     fn edge(&self, _side: Side) -> Edge {
         Edge::Unknown
@@ -255,6 +260,11 @@ impl Conversation {
                 report(exchange(side, *exchanges), Position { unread: 0 });
             }
         }
+    }
+
+    /// Whether the server has sent an error on which a driver would act, and is about to end that reply.
+    pub fn is_amid_error(&self) -> bool {
+        matches!(&self.state, State::Decoding { decoder, .. } if decoder.is_amid_error())
     }
 
     /// How many of these bytes belong to the next piece; at least one.

@@ -174,6 +174,11 @@ impl Decoder for Postgres {
         self.replies.transaction.holds_job
     }
 
+    /// The server sends an error at once, and `ReadyForQuery` after its rollback.
+    fn is_amid_error(&self) -> bool {
+        self.replies.has_error() && self.pending.first().is_some_and(|awaited| awaited.end == End::Ready)
+    }
+
     fn want(&self, side: Side) -> Want {
         match (side, &self.from_client, &self.from_server) {
             (Side::Client, Some(frame), _) if frame.lacks_id() => Want::Until(0),

@@ -78,6 +78,11 @@ impl Replies {
         if end == End::Pipelined && self.held.len() < HELD_MAX { Vec::new() } else { self.release() }
     }
 
+    /// Whether the reply that is being read is an error.
+    pub fn has_error(&self) -> bool {
+        self.current.shape == Some(Shape::Error)
+    }
+
     fn note(&mut self, tag: u8, body: &[u8], query: &Query) {
         if tag == b'D' && query.is_pop(self.current.completed) {
             self.current.popped.get_or_insert_default().field(body);
@@ -194,13 +199,13 @@ impl Replies {
     }
 }
 
-/// Whether the first column of a row is 0, as text or as a binary integer.
+/// Whether the first column of a row is 0 or false, as text or in binary.
 fn begins_with_zero(row: &[u8]) -> bool {
     let Some((length, rest)) = row.get(COLUMN_COUNT_BYTES..).and_then(<[u8]>::split_first_chunk) else {
         return false;
     };
     let value = rest.get(..u32::from_be_bytes(*length) as usize);
-    matches!(value, Some(b"0" | [0, 0, 0, 0] | [0, 0, 0, 0, 0, 0, 0, 0]))
+    matches!(value, Some(b"0" | b"f" | [0] | [0, 0, 0, 0] | [0, 0, 0, 0, 0, 0, 0, 0]))
 }
 
 fn notification(body: &[u8]) -> Option<Found> {
