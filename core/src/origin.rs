@@ -56,9 +56,16 @@ impl Origin {
     pub fn own_frames(&self) -> &[String] {
         let wrapper_length = self.frames.iter().take_while(|frame| is_test_code(frame)).count();
         let (wrapper, callers) = self.frames.split_at(wrapper_length);
-        let test = callers.iter().rfind(|frame| is_test_code(frame));
-        let is_wrapper = test.is_some_and(|test| wrapper.iter().all(|frame| path_of(frame) != path_of(test)));
-        if is_wrapper { callers } else { &self.frames }
+        let in_stack = callers.iter().map(String::as_str).rfind(|frame| is_test_code(frame));
+        let test_file = in_stack.or(self.file_in_name()).map(path_of);
+        let is_wrapper = test_file.is_some_and(|file| wrapper.iter().all(|frame| path_of(frame) != file));
+        if is_wrapper && !callers.is_empty() { callers } else { &self.frames }
+    }
+
+    /// A stack of Node.js may end before it reaches the test, but the name of that test begins with its file.
+    fn file_in_name(&self) -> Option<&str> {
+        let (first, _) = self.test.as_deref()?.split_once(" > ")?;
+        is_test_code(first).then_some(first)
     }
 
     /// The test in whose body it was sent.
@@ -138,6 +145,11 @@ mod tests {
     fn a_wrapper_around_the_driver_hides_no_call_of_the_application() {
         let wrapped = origin(TestPhase::Call, &["test/audit.ts:7", "src/db.ts:3", "test/sendTest.ts:5"]);
         assert_eq!((wrapped.role(), wrapped.path()), (Role::Application, vec!["src/db.ts:3"]));
+        let cut_short = Origin {
+            test: Some("test/sendTest.ts > sends".into()),
+            ..origin(TestPhase::Call, &["test/audit.ts:7", "src/db.ts:3"])
+        };
+        assert_eq!(cut_short.path(), ["src/db.ts:3"]);
         let callback = origin(TestPhase::Call, &["db_test.go:7", "transaction.go:3", "db_test.go:5"]);
         assert_eq!(callback.role(), Role::Test);
     }

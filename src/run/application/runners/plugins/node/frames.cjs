@@ -114,4 +114,4 @@ function sourcePlace(site, format) {
   return place;
 }
 
-module.exports = { captureStack, framesInStack, framesInTrace, libraryInStack, relativePath };
+module.exports = { MAX_FRAMES, captureStack, framesInStack, framesInTrace, libraryInStack, relativePath };

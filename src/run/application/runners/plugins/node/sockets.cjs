@@ -6,7 +6,7 @@ const { createHook, executionAsyncResource } = require("node:async_hooks");
 const { subscribe } = require("node:diagnostics_channel");
 const { Socket } = require("node:net");
 const { before, report, safely } = require("./events.cjs");
-const { captureStack, framesInStack, libraryInStack } = require("./frames.cjs");
+const { MAX_FRAMES, captureStack, framesInStack, libraryInStack } = require("./frames.cjs");
 const { dispatchSocketFailure } = require("./socket-errors.cjs");
 const { currentCaller } = require("./tests.cjs");
 
@@ -55,10 +55,10 @@ function connectionOf(socket) {
 function senderFrames(stack, chunks) {
   const frames = framesInStack(stack);
   const origin = origins.get(executionAsyncResource());
-  if (frames.length > 0 || !origin) return frames;
   // Drivers use `setImmediate` to batch the commands of several callers, and only the first is known.
-  if (origin.type === "Immediate" && chunks > 1) return [];
-  return framesInStack(origin.stack);
+  if (!origin || (origin.type === "Immediate" && (frames.length > 0 || chunks > 1))) return frames;
+  // A pool hands out a connection on the next tick, where the stack may have just a wrapper around the driver.
+  return [...frames, ...framesInStack(origin.stack)].slice(0, MAX_FRAMES);
 }
 
 /**
