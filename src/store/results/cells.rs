@@ -124,7 +124,13 @@ impl Target<'_> {
 
     fn can_have(&self, action: Action) -> bool {
         let is_possible = !action.is_refusal() || self.message().refusals.contains(&action);
-        is_possible && action.is_at_request() == self.recorded.reply.is_none()
+        // A test that expects the server's error gets faults only at that reply, where its trial knows about the error.
+        let mut replies = self.sender.firsts.iter().filter_map(|first| first.reply).peekable();
+        let always_fails = replies.peek().is_some() && replies.all(|reply| reply == Reply::Error);
+        match self.recorded.reply {
+            None => is_possible && action.is_at_request() && !always_fails,
+            Some(_) => is_possible && !action.is_at_request(),
+        }
     }
 }
 

@@ -143,7 +143,7 @@ fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
         let Some(project) = leases(lease) else { return };
         project
             .with_call_faults(kill, &format!("{flags} {WORKER} -- python3 leases.py test"))
-            .expect(code, &["killed"]);
+            .expect(code, &["killed", if flags.is_empty() { "may only be late" } else { "" }]);
     });
 }
 

@@ -78,10 +78,9 @@ impl<'a> Plans<'a> {
         if !is_repeatable && tests_ran > 0 {
             keys.push(("tests-min", json!(tests_ran)));
         }
-        // Without the key, a test that fails after a long downtime is no violation. A sweep tells late from lost itself.
-        let has_downtime = faults.iter().any(|fault| fault.action.stops_work());
+        // Without the key, a trial leaves it to the user to tell late work from lost work. A sweep does that itself.
         let has_workers = self.base.application.as_ref().is_some_and(|it| !it.worker.is_empty());
-        let patience = patience.or((has_downtime && has_workers).then_some(Duration::ZERO));
+        let patience = patience.or(has_workers.then_some(Duration::ZERO));
         keys.extend(patience.map(|patience| ("patience", json!(Span(patience)))));
         self.plan(trial, keys)
     }

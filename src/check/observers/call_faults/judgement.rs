@@ -8,11 +8,12 @@ use crate::run::application::runners::console::Summary;
 use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
 use elenchus_core::application_call::{ApplicationCall, LOCAL_HTTP, Occurrence};
-use elenchus_core::call_fault::{Action, Hit};
+use elenchus_core::call_fault::{Action, Hit, Reply};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::origin::{Origin, Role};
 use elenchus_core::verdict::Validity;
+use elenchus_systems::proxy::is_named;
 use std::time::Duration;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
@@ -21,6 +22,8 @@ const PROMPT_MS: u64 = 1_500;
 const WAITING_MS: u64 = 2_000;
 /// The class of a step that was not carried out, or whose result is missing. It cannot be accepted.
 pub(super) const UNFINISHED: &str = "unfinished";
+pub(super) const PATIENCE_ADVICE: &str =
+    "to tell late work from lost work, run it again with `--set application.patience=3m`";
 
 pub(super) struct Evidence<'e> {
     /// At least one.
@@ -103,7 +106,7 @@ impl<'e> Evidence<'e> {
                 hit.resent_write
                     .iter()
                     .filter(|_| hit.repeated_write.is_none())
-                    .map(|_| "the server had committed it, and the caller sent it again".to_owned()),
+                    .map(|_| "the server had run it, and the caller sent it again".to_owned()),
             );
             clauses.join("; ")
         };
@@ -230,10 +233,8 @@ impl<'e> Evidence<'e> {
             }
             _ if run.has_hung => violation("hang", or_late),
             ErrorKind::Assertion | ErrorKind::Timeout if let Some(downtime) = self.awaited_downtime() => {
-                let advice =
-                    "to tell late work from lost work, run it again with `--set application.patience=1m`";
                 let sentence =
-                    format!("{failed}, after the workers had been held up for {downtime}; {advice}");
+                    format!("{failed}, after the workers had been held up for {downtime}; {PATIENCE_ADVICE}");
                 (judged(Validity::Unknown, UNFINISHED, sentence), or_late)
             }
             _ if self.has_outlasted_run() => {
@@ -258,6 +259,12 @@ impl<'e> Evidence<'e> {
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
                 violation("foreign-reply", or_late)
             }
+            ErrorKind::Assertion if self.hits.iter().any(|hit| self.has_replaced_error(hit)) => doubt(
+                format!(
+                    "{failed}, but that call fails anyway, so the test may only have expected another error"
+                ),
+                Outcome::Undecided,
+            ),
             ErrorKind::Assertion if self.hits.iter().any(has_left_job_queued) => doubt(
                 format!(
                     "{failed}, but the job stayed in its queue, so it may be late rather than lost; to tell, start the \
@@ -298,6 +305,16 @@ impl<'e> Evidence<'e> {
             .iter()
             .filter(is_refused)
             .any(|hit| hit.fault.caller == COMMAND && hit.origin.test == failure.test)
+    }
+
+    /// Whether the command has got a connection's error where it otherwise gets the server's.
+    fn has_replaced_error(&self, hit: &Hit) -> bool {
+        let is_hit =
+            |call: &&ApplicationCall| call.caller == COMMAND && is_named(&hit.fault.call, &call.name);
+        let always_fails = |call: &ApplicationCall| call.errors > 0 && call.values + call.empty == 0;
+        let is_at_error =
+            hit.fault.reply == Some(Reply::Error) || self.calls.iter().find(is_hit).is_some_and(always_fails);
+        is_at_error && hit.fault.caller == COMMAND && has_broken_connection(hit)
     }
 
     /// What the failures that follow from one kind of retry share, at whatever calls and tests they show.

@@ -29,7 +29,7 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::note::NoteKind;
 use elenchus_core::test_report::{Failure, Source};
 use elenchus_core::verdict::{Validity, Verdict};
-use judgement::{Evidence, Judgement, UNFINISHED};
+use judgement::{Evidence, Judgement, PATIENCE_ADVICE, UNFINISHED};
 
 /// What a sweep needs to know about one of its trials.
 pub(crate) const SWEPT: Figure<Swept> = Figure::new("swept");
@@ -139,9 +139,14 @@ impl CallFaultVerdict {
             may_end_early: self.may_end_early,
         };
         let (judgements, outcome) = evidence.judge();
+        let may_be_late = outcome == Outcome::FailedOrLate && !self.has_patience;
         swept.outcome = outcome;
         swept.repeated_write = evidence.duplicate().map(Into::into);
-        let verdict = self.verdict(&evidence.story(), judgements);
+        let mut verdict = self.verdict(&evidence.story(), judgements);
+        if may_be_late && verdict.validity == Validity::Invalid && swept.repeated_write.is_none() {
+            verdict =
+                verdict.with(figure::WARNINGS, vec![format!("the work may only be late; {PATIENCE_ADVICE}")]);
+        }
         let Some(family) = evidence.family().filter(|_| verdict.validity == Validity::Invalid) else {
             return verdict;
         };

@@ -1,6 +1,6 @@
 use super::*;
 use Validity::{Invalid, Unknown, Valid};
-use elenchus_core::call_fault::Action;
+use elenchus_core::call_fault::{Action, Reply};
 use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
 use elenchus_core::command_run::Phase::{self, Faults, Healed, NewWorkers};
 use elenchus_core::command_run::{Repetition, RunError, WorkerCall};
@@ -140,7 +140,7 @@ fn a_test_that_waits_through_an_outage_accuses_the_workers_only_if_their_time_is
         let undecided = verdict(&checker(&outage), &outage, &recovers(error));
         assert_eq!(undecided.validity, Unknown);
         assert!(
-            undecided.why.contains("patience=1m") && !undecided.why.contains("accept"),
+            undecided.why.contains("patience=3m") && !undecided.why.contains("accept"),
             "{}",
             undecided.why
         );
@@ -158,6 +158,21 @@ fn a_restart_that_takes_most_of_the_wait_of_a_test_accuses_no_worker() {
         expect(&lasting(3_800), &recovers(Assertion), Unknown, None);
         expect(&lasting(1_200), &recovers(Assertion), Invalid, Some("assertion"));
     }
+}
+
+#[test]
+fn a_test_that_expects_the_error_of_a_server_is_not_accused_of_getting_another() {
+    let lost = Hit { fault: CallFault::at(Action::LoseRequest, COMMAND, "SELECT ?/?"), ..hit(Action::Reset) };
+    for (values, validity) in [(0, Unknown), (1, Invalid)] {
+        let (caller, name) = (COMMAND.into(), lost.fault.call.clone());
+        let calls = [ApplicationCall { caller, name, errors: 1, values, ..ApplicationCall::default() }];
+        let hits = (std::slice::from_ref(&lost), 1);
+        let verdict = checker(&lost).of_faults(&recovers(Assertion), &calls, hits, &mut Swept::default());
+        assert_eq!(verdict.validity, validity, "{}", verdict.why);
+    }
+    let mut at_reply = lost.clone();
+    at_reply.fault = CallFault { action: Action::LoseReply, reply: Some(Reply::Error), ..lost.fault };
+    expect(&at_reply, &recovers(Assertion), Unknown, None);
 }
 
 #[test]
