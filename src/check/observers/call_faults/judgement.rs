@@ -351,8 +351,10 @@ impl<'e> Evidence<'e> {
             |hit: &&Hit| hit.fault.caller == COMMAND && hit.origin.is_apart_from(&failure.frames);
         let has_stopped = |hit: &Hit| hit.fault.action.stops_server() && self.duplicate().is_none();
         let has_put_off_job = |hit: &Hit| {
-            let has_worse_effect =
-                self.duplicate().is_some() || hit.resent_write.is_some() || hit.overtaken_by.is_some();
+            let has_worse_effect = self.duplicate().is_some()
+                || hit.resent_write.is_some()
+                || hit.overtaken_by.is_some()
+                || hit.raced_write.is_some();
             !has_worse_effect && self.is_of_worker_thread(&hit.origin)
         };
         let is_held_up =

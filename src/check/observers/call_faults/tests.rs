@@ -1,5 +1,6 @@
 use super::*;
 use Validity::{Invalid, Unknown, Valid};
+use elenchus_core::application_call::{Change, Occurrence, Sender};
 use elenchus_core::call_fault::{Action, Reply};
 use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
 use elenchus_core::command_run::Phase::{self, Faults, Healed, NewWorkers};
@@ -226,6 +227,18 @@ fn work_beside_the_test_may_only_be_late_if_the_fault_has_cost_time() {
     expect(&at(Action::Restart, &["queue.go:7", "queue_test.go:31"]), &runs, Invalid, Some("assertion"));
     expect(&at(Action::Restart, &["queue.go:7"]), &runs, Unknown, None);
     expect(&at(Action::LoseRequest, &["queue.go:7"]), &runs, Invalid, Some("assertion"));
+
+    let firsts = vec![Occurrence { change: Change::Committed, ..Occurrence::default() }];
+    let senders = vec![Sender { frames: vec!["queue.go:3".into()], firsts, ..Sender::default() }];
+    let polls = [ApplicationCall { caller: COMMAND.into(), empty: 9, senders, ..ApplicationCall::default() }];
+    let lost = at(Action::LoseRequest, &["queue.go:7"]);
+    let raced = Hit { raced_write: Some("INSERT".into()), ..at(Action::DelayReply, &["queue.go:7"]) };
+    for (hit, validity) in [(lost, Unknown), (raced, Invalid)] {
+        let verdict =
+            checker(&hit).of_faults(&runs, &polls, (std::slice::from_ref(&hit), 1), &mut Swept::default());
+        assert_eq!(verdict.validity, validity, "{}", verdict.why);
+    }
+
     runs[0].took = std::time::Duration::from_secs(8);
     expect(&at(Action::LoseReply, &[]), &runs, Unknown, None);
     expect(&at(Action::LoseReply, &["queue_test.go:31"]), &runs, Invalid, Some("assertion"));
