@@ -917,10 +917,8 @@ mod tests {
     fn drawn_faults_wait_for_the_first_write_or_a_quarter_of_the_time() {
         let at = |ms| Time::from(Duration::from_millis(ms));
         let fault = |ms, fault: Fault| TimedFault::new(ms, 60_000, fault);
-        let (kill, pause) = (
-            FaultAction::Kill { nodes: Target::Primaries }.into(),
-            FaultAction::Pause { nodes: Target::Primaries }.into(),
-        );
+        let kill = FaultAction::Kill { nodes: Target::Primaries }.into();
+        let pause = FaultAction::Pause { nodes: Target::Primaries }.into();
         let held = FaultSchedule::of(vec![fault(100, kill), fault(300, pause)], Duration::from_secs(20));
         let mut held = held.after_first_write();
         assert_eq!((held.step(at(0)), held.next_injection()), (FaultStep::Wait(Some(at(5000))), None));

@@ -119,7 +119,8 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         row.also_injected = faults.map(injected_kinds).unwrap_or_default();
         row.also_injected.retain(|kind| !row.hit.contains(kind));
     }
-    row.faults = faults.filter(|_| row.timing.is_some()).and_then(|it| figure::Figure::new("hit").of(it));
+    let hit_count = faults.and_then(|it| figure::Figure::new("hit").of(it));
+    row.faults = if row.timing.is_some() { hit_count } else { None };
     let violations = verdicts.verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
     let runs = faults.and_then(|it| figure::SCENARIOS.of(it)).unwrap_or_default();
     row.scenarios = scenarios(&runs, violations.filter_map(first_seen).min().map(Time));

@@ -214,7 +214,8 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
         log::debug!("fault {}: injecting {}", id.0, fault.name());
         let of_workers =
             self.of_workers.clone().filter(|(_, workers)| is_at_workers(&fault, workers.instances()));
-        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
+        let nemesis = of_workers.or_else(|| self.nemesis.clone());
+        let wake = self.wake.clone();
         let observed = self.cluster.clone();
         let injection = self.tasks.spawn_local(async move {
             let proof = match nemesis {
@@ -238,7 +239,8 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
             injection.abort();
         }
         let of_workers = self.of_workers.clone().filter(|(nemesis, _)| nemesis.in_force().contains(&id));
-        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
+        let nemesis = of_workers.or_else(|| self.nemesis.clone());
+        let wake = self.wake.clone();
         let observed = self.cluster.clone();
         self.tasks.spawn_local(async move {
             let proof = match nemesis {

@@ -118,7 +118,8 @@ impl Api {
             Err(RequestError::Unsent(why)) => return Err(Error::NotDone(why.into())),
             Err(RequestError::Doubt(why)) => return Err(Error::Indeterminate(why.into())),
         };
-        let (status, body) = (reply.status, String::from_utf8_lossy(&reply.body));
+        let status = reply.status;
+        let body = String::from_utf8_lossy(&reply.body);
         let field = |name| elements(&body, name).next().unwrap_or_default();
         let code = field("Code");
         // The other fields repeat the request, with its credentials.

@@ -11,7 +11,8 @@ use serde_json::json;
 /// Checks lines such as `0 ok write 7 1` (process, kind, f, key, value), `kill`, `restart` and `leader n1`.
 fn check(lines: &str) -> Verdict {
     let proof = Ok(Proof { nodes: Vec::new(), links: Vec::new(), hit: true, text: String::new() });
-    let (id, kill) = (FaultId(0), FaultAction::Kill { nodes: Target::Primaries }.into());
+    let id = FaultId(0);
+    let kill = FaultAction::Kill { nodes: Target::Primaries }.into();
     let events = lines.split(';').flat_map(|line| {
         let entries = match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["kill"] => {

@@ -98,7 +98,8 @@ fn git<'a>(directory: &Path, arguments: impl IntoIterator<Item = &'a str>) -> Re
     let mut git = Command::new("git");
     git.args(["-c", "core.quotePath=false"]).args(arguments).current_dir(directory);
     git.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let (mut output, mut errors) = (Vec::new(), Vec::new());
+    let mut output = Vec::new();
+    let mut errors = Vec::new();
     let streams = Streams { input: &mut io::empty(), outputs: [&mut output, &mut errors] };
     let ended = git.spawn().and_then(|child| bounded::wait(child, streams, GIT_TIME_MAX, None));
     if ended.map_err(|error| format!("cannot run git: {error}"))?.success() {

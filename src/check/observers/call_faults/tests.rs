@@ -165,7 +165,8 @@ fn a_restart_that_takes_most_of_the_wait_of_a_test_accuses_no_worker() {
 fn a_test_that_expects_the_error_of_a_server_is_not_accused_of_getting_another() {
     let lost = Hit { fault: CallFault::at(Action::LoseRequest, COMMAND, "SELECT ?/?"), ..hit(Action::Reset) };
     for (values, validity) in [(0, Unknown), (1, Invalid)] {
-        let (caller, name) = (COMMAND.into(), lost.fault.call.clone());
+        let caller = COMMAND.into();
+        let name = lost.fault.call.clone();
         let calls = [ApplicationCall { caller, name, errors: 1, values, ..ApplicationCall::default() }];
         let hits = (std::slice::from_ref(&lost), 1);
         let verdict = checker(&lost).of_faults(&recovers(Assertion), &calls, hits, &mut Swept::default());

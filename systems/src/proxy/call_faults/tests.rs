@@ -122,7 +122,8 @@ async fn a_write_in_a_transaction_that_never_commits_is_not_repeated() {
 
 #[tokio::test]
 async fn an_error_that_postgres_sends_ahead_shares_the_fate_of_its_reply() {
-    let (error, ready) = (&b"E\0\0\0\x05\0"[..], &b"Z\0\0\0\x05I"[..]);
+    let error: &[u8] = b"E\0\0\0\x05\0";
+    let ready: &[u8] = b"Z\0\0\0\x05I";
     for (call, end, delivered) in [
         ("INSERT x", ready, Vec::new()),
         ("another call", ready, [error, ready].concat()),
