@@ -104,6 +104,8 @@ pub struct CommandRun {
     pub error: Option<RunError>,
     pub repetitions: Vec<Repetition>,
     pub worker_calls: Vec<WorkerCall>,
+    /// The names of the calls that the command has sent. Like `worker_calls`, they are kept only after healing.
+    pub own_calls: Vec<String>,
     /// The last lines of its output.
     pub last_lines: String,
 }
@@ -122,6 +124,7 @@ impl CommandRun {
         fields.push(("results", json!(self.tests).to_string()));
         fields.push(("repetitions", json!(self.repetitions).to_string()));
         fields.push(("worker-calls", json!(self.worker_calls).to_string()));
+        fields.extend((!self.own_calls.is_empty()).then(|| ("own-calls", json!(self.own_calls).to_string())));
         fields.push(("last", self.last_lines.clone()));
         NoteKind::Run.with(fields)
     }
@@ -146,6 +149,7 @@ impl CommandRun {
             error: note.json("error"),
             repetitions: note.json("repetitions").unwrap_or_default(),
             worker_calls: note.json("worker-calls").unwrap_or_default(),
+            own_calls: note.json("own-calls").unwrap_or_default(),
             last_lines: note.field("last").unwrap_or_default().to_owned(),
         })
     }

@@ -41,7 +41,8 @@ const LATER_FACTOR: u32 = 3;
 const SHOWING_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of its log from which the middle of each run's output is left out.
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
-const WORKER_CALLS_MAX: usize = 300;
+/// How many calls of the workers, and of the command, the note of a run lists.
+const LISTED_CALLS_MAX: usize = 300;
 /// How much of a failed set-up's output its error quotes.
 const QUOTED_LINES: usize = 3;
 const QUOTED_CHARS_MAX: usize = 600;
@@ -261,6 +262,7 @@ impl Application {
     async fn run_command(&self, number: u64) -> Outcome<Value> {
         let requests_before = self.requests_sent();
         let calls_before = self.worker_calls();
+        let own_before = self.gateway.calls(COMMAND);
         let mut run = self.command.run(number).await.unwrap_or_else(|why| CommandRun {
             number,
             phase: self.command.phase.get(),
@@ -274,6 +276,7 @@ impl Application {
         run.repetitions = self.armed.faults.take_repetitions();
         if matches!(run.phase, Phase::Healed | Phase::NewWorkers) {
             run.worker_calls = answered_since(&calls_before, self.worker_calls());
+            run.own_calls = sent_since(&own_before, self.gateway.calls(COMMAND));
         }
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());
@@ -298,7 +301,16 @@ fn answered_since(before: &[ApplicationCall], now: Vec<ApplicationCall>) -> Vec<
         call: call.name.clone(),
         values: values(call) - earlier.get(&(&call.caller, &call.name)).copied().unwrap_or(0),
     };
-    now.iter().map(since).filter(|call| call.values > 0).take(WORKER_CALLS_MAX).collect()
+    now.iter().map(since).filter(|call| call.values > 0).take(LISTED_CALLS_MAX).collect()
+}
+
+/// The names of the calls that have had further requests. A part of them would mislead, so there are none if they are too many.
+fn sent_since(before: &[ApplicationCall], now: Vec<ApplicationCall>) -> Vec<String> {
+    // A log only grows at its end.
+    let earlier = before.iter().map(|call| call.requests).chain(std::iter::repeat(0));
+    let sent = now.into_iter().zip(earlier).filter(|(call, earlier)| call.requests > *earlier);
+    let names = Vec::from_iter(sent.map(|(call, _)| call.name));
+    if names.len() > LISTED_CALLS_MAX { Vec::new() } else { names }
 }
 
 /// The connector of the trial, and its client.

@@ -251,12 +251,13 @@ impl Series for Sweep<'_, '_> {
         Ok(Some((self.ledger.recorder.trial(number, plan), task)))
     }
 
-    /// Each new signature must recur in a trial that runs alone, because tests have deadlines that the load may break.
+    /// A new signature must recur in a trial that runs alone, because tests have deadlines that the load may break.
     fn doubt(&self, task: &Task, Examined { row, neighbours, .. }: &Examined) -> Option<Method> {
         let may_be_disturbed = *neighbours == Neighbours::Sharing && row.end != Ending::Valid;
         let is_violation = row.end == Ending::Invalid;
         match task {
             Task::Try(..) if is_violation && is_known(row, self.ledger.rows()) => None,
+            Task::Try(..) if is_violation && is_proven(row) && !may_be_disturbed => None,
             Task::Try(attempt, _) if self.may_be_late(row, &attempt.scope) => {
                 Some(self.with_patience(row.trial, attempt).unwrap_or(Method::Alone))
             }
@@ -303,6 +304,11 @@ impl Series for Sweep<'_, '_> {
 
 fn outcome(row: &Row) -> Outcome {
     row.sweep.as_ref().map(|swept| swept.outcome.clone()).unwrap_or_default()
+}
+
+/// Whether the trial's own runs have confirmed its only violation.
+fn is_proven(row: &Row) -> bool {
+    row.signatures().len() == 1 && row.sweep.as_ref().is_some_and(|swept| swept.is_proven)
 }
 
 /// Whether earlier trials have confirmed all violations of this one.

@@ -2,10 +2,12 @@
 
 use super::super::runs::shortfall;
 use super::judgement::{Evidence, Judgement, UNFINISHED, failure};
-use elenchus_core::call_fault::needs_no_comparison;
+use elenchus_core::call_fault::{Action, needs_no_comparison};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{CommandRun, Phase, WorkerCall};
 use elenchus_core::verdict::Validity;
+
+pub(super) const STALL: &str = "stall";
 
 impl<'e> Evidence<'e> {
     /// `None` if the command cannot be repeated, or need not be.
@@ -13,8 +15,7 @@ impl<'e> Evidence<'e> {
         if self.is_repeatable == Some(false) {
             return None;
         }
-        let in_phase = |phase| Vec::from_iter(self.runs.iter().filter(|run| run.phase == phase));
-        let healed = in_phase(Phase::Healed);
+        let healed = self.in_phase(Phase::Healed);
         if healed.is_empty() && self.may_end_early && needs_no_comparison(&self.runs[0], self.hits) {
             return None;
         }
@@ -37,10 +38,10 @@ impl<'e> Evidence<'e> {
             [first, ..] => failure(first)?,
         };
         let failed = format!("after healing, the command {failure}, and again when it was repeated");
-        Some(match in_phase(Phase::NewWorkers).first() {
+        Some(match self.in_phase(Phase::NewWorkers).first() {
             Some(last) if last.failure.is_none() => {
                 let sentence = format!("{failed}; it passed once the workers were restarted");
-                stall(judged(Validity::Invalid, "stall", sentence), ceased_call(&healed, last))
+                stall(judged(Validity::Invalid, STALL, sentence), ceased_call(&healed, last))
             }
             None if self.has_workers => return unfinished("a run after healing did not end"),
             _ if self.is_repeatable == Some(true) && self.runs[0].failure.is_none() => {
@@ -53,6 +54,23 @@ impl<'e> Evidence<'e> {
                 format!("{failed}; its first run may have left data behind"),
             ),
         })
+    }
+
+    /// Whether its stall needs no second trial. The command has sent the same calls to the old workers, twice, as to the
+    /// new ones, so no flaky test explains why only the new ones got their work. A busy machine could slow down the start
+    /// of a killed worker, but would not silence a running one for so long.
+    pub(super) fn has_proven_stall(&self) -> bool {
+        let healed = self.in_phase(Phase::Healed);
+        let [renewed] = self.in_phase(Phase::NewWorkers)[..] else { return false };
+        let has_sent_as_much =
+            |run: &&CommandRun| renewed.own_calls.iter().all(|it| run.own_calls.contains(it));
+        let has_asked_alike = !renewed.own_calls.is_empty() && healed.iter().all(has_sent_as_much);
+        let has_killed = self.hits.iter().any(|hit| hit.fault.action == Action::KillCaller);
+        renewed.failure.is_none() && has_asked_alike && !has_killed && ceased_call(&healed, renewed).is_some()
+    }
+
+    fn in_phase(&self, phase: Phase) -> Vec<&'e CommandRun> {
+        self.runs.iter().filter(|run| run.phase == phase).collect()
     }
 }
 

@@ -141,6 +141,8 @@ impl CallFaultVerdict {
         let (judgements, outcome) = evidence.judge();
         let may_be_late = outcome == Outcome::FailedOrLate && !self.has_patience;
         swept.outcome = outcome;
+        swept.is_proven =
+            judgements.iter().all(|it| it.class == healing::STALL) && evidence.has_proven_stall();
         swept.repeated_write = evidence.duplicate().map(Into::into);
         let mut verdict = self.verdict(&evidence.story(), judgements);
         if may_be_late && verdict.validity == Validity::Invalid && swept.repeated_write.is_none() {

@@ -50,6 +50,9 @@ pub struct Swept {
     /// Only in a trial without faults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recording: Option<Recording>,
+    /// Whether its own runs rule out that the load or a flaky test has caused the command's violation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_proven: bool,
     /// Whether its violation has recurred in a run of this very trial.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_recurred: bool,

@@ -396,6 +396,33 @@ fn an_accepted_error_passes_at_any_call_and_hides_no_other() {
 }
 
 #[test]
+fn a_stall_needs_no_second_trial_if_the_command_has_asked_the_old_workers_for_the_same() {
+    let is_proven = |action, sent: &[&str], taken: &[&str]| {
+        let with_calls = |run, sent: &[&str], taken: &[&str]| {
+            let of_worker =
+                |call: &&str| WorkerCall { worker: "mail".into(), call: (*call).into(), values: 2 };
+            let own_calls = sent.iter().map(|call| (*call).into()).collect();
+            CommandRun { own_calls, worker_calls: taken.iter().map(of_worker).collect(), ..run }
+        };
+        let healed = with_calls(run(Healed, Some(Assertion)), sent, taken);
+        let renewed = with_calls(run(NewWorkers, None), &["PING", "RPUSH mail"], &["BLPOP mail"]);
+        let runs = [run(Faults, None), healed.clone(), healed, renewed];
+        let hit = hit(action);
+        let mut swept = Swept::default();
+        let verdict = checker(&hit).of_faults(&runs, &[], (std::slice::from_ref(&hit), 1), &mut swept);
+        assert_eq!(verdict.class.as_deref(), Some("stall"));
+        swept.is_proven
+    };
+    assert!(is_proven(Action::Restart, &["PING", "RPUSH mail"], &[]));
+    assert!(!is_proven(Action::Restart, &["PING"], &[]), "the test has failed before it asked for work");
+    assert!(
+        !is_proven(Action::Restart, &["PING", "RPUSH mail"], &["BLPOP mail"]),
+        "the worker took its work"
+    );
+    assert!(!is_proven(Action::KillCaller, &["PING", "RPUSH mail"], &[]), "it may still have been starting");
+}
+
+#[test]
 fn a_skipped_run_cannot_be_accepted() {
     let lost = hit(Action::LoseReply);
     let runs = [run(Faults, None)];
