@@ -144,7 +144,8 @@ fn marks(rows: &Rows) -> BTreeMap<(&str, &str, &str, Action), Mark> {
     marks
 }
 
-/// The faults of a shard's required cells: those that were tested, and the others.
+/// The faults of a shard's required cells: those that were tested, and the others. A call may come and go with a race, so
+/// one that a trial has missed counts as tested if its process has had other faults. Every write still needs its own.
 pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFault>) {
     let marks = marks(rows);
     let reached = Vec::from_iter(swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached));
@@ -155,13 +156,19 @@ pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFa
     let aimed = reached.iter().filter(|(_, swept)| !swept.way.is_empty());
     let ways =
         BTreeSet::from_iter(aimed.filter_map(|(_, swept)| Some(way(swept.faults.first()?, &swept.way))));
+    let faulted = reached.iter().filter(|(row, _)| !row.hit.is_empty()).flat_map(|(_, swept)| &swept.faults);
+    let faulted = BTreeSet::from_iter(faulted.map(|fault| (&*fault.caller, fault.server_name())));
     let is_tested = |cell @ Cell { fault, .. }: &Cell| {
         if matches!(cell.need, Need::Write | Need::Occurrence) {
             trials.contains(&(&*cell.scope, std::slice::from_ref(fault)))
                 || ways.contains(&way(fault, &cell.way))
         } else {
             let key = (&*fault.caller, fault.server_name(), &*fault.call, fault.action);
-            marks.get(&key).is_some_and(|mark| *mark > Mark::NotReached)
+            match marks.get(&key) {
+                None | Some(Mark::NotTried) => false,
+                Some(Mark::NotReached) => faulted.contains(&(&*fault.caller, fault.server_name())),
+                Some(_) => true,
+            }
         }
     };
     let required =
@@ -249,6 +256,40 @@ pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use elenchus_core::application_call::{Change, Occurrence, Sender};
+    use elenchus_core::call_fault::Reply;
+
+    /// The calls that still need a lost reply, after trials that have hit some of them and missed the others.
+    fn left_after(reached: &[&str]) -> Vec<String> {
+        let call = |(name, change): (&str, Change)| {
+            let firsts =
+                vec![Occurrence { reply: Some(Reply::Value), change, nth: 1, ..Occurrence::default() }];
+            let senders = vec![Sender { path: name.into(), firsts, ..Sender::default() }];
+            let named =
+                ApplicationCall { caller: COMMAND.into(), name: name.into(), ..ApplicationCall::default() };
+            ApplicationCall { requests: 1, values: 1, senders, ..named }
+        };
+        let calls =
+            [("GET", Change::None), ("PING", Change::None), ("INCR", Change::Committed)].map(call).into();
+        let recording = Swept { calls, recording: Some(Recording::default()), ..Swept::default() };
+        let mut rows = Rows::from([(0, Row { sweep: Some(recording), ..Row::example(Ending::Valid, &[]) })]);
+        for cell in cells(&rows).into_iter().filter(|cell| cell.fault.action == Action::LoseReply) {
+            let is_reached = reached.contains(&&*cell.fault.call);
+            let outcome = if is_reached { Outcome::Passed } else { Outcome::NotReached };
+            let sweep = Some(Swept { faults: vec![cell.fault], outcome, ..Swept::default() });
+            let hit = Vec::from_iter(is_reached.then(|| "lose-reply".into()));
+            rows.insert(rows.len(), Row { sweep, hit, ..Row::example(Ending::Valid, &[]) });
+        }
+        let (_, left) = required(&rows, Shard::WHOLE);
+        left.into_iter().filter(|fault| fault.action == Action::LoseReply).map(|fault| fault.call).collect()
+    }
+
+    #[test]
+    fn a_sweep_may_miss_a_read_but_neither_a_write_nor_all_calls() {
+        assert_eq!(left_after(&["GET", "INCR"]), [""; 0]);
+        assert_eq!(left_after(&["GET", "PING"]), ["INCR"]);
+        assert_eq!(left_after(&[]), ["GET", "PING", "INCR"]);
+    }
 
     #[test]
     fn a_missed_call_excuses_no_other_check() {

@@ -28,6 +28,7 @@ use crate::registry::Registry;
 use crate::run::sharing::Parallelism;
 use crate::settings::application::WorkerReady;
 use crate::store::remove::{Part, remove};
+use crate::store::results::cells::Need;
 use crate::store::results::sweep::{self, RECORDINGS};
 use crate::store::results::{Ending, Row, Rows, scopes};
 use earlier::Earlier;
@@ -40,6 +41,8 @@ use std::time::Duration;
 const WAITING_MIN: Duration = Duration::from_millis(800);
 /// If one in so many tests fails beside another trial, that is taken for a conflict rather than for flaky tests.
 const FLAKY_INTERVAL: u64 = 20;
+/// How often a fault that a write must have is tried again, if the application does not send that write.
+const WRITE_RETRIES: usize = 7;
 
 /// Why a trial of a sweep runs.
 enum Task {
@@ -55,6 +58,26 @@ enum Task {
 enum Retry {
     Once,
     Never,
+    /// Up to so many times while it misses its call. The order of a set or a race may decide whether a write is sent.
+    UntilReached(usize),
+}
+
+impl Retry {
+    fn of(need: Need) -> Retry {
+        match need {
+            Need::Write => Retry::UntilReached(WRITE_RETRIES),
+            Need::Call | Need::Occurrence => Retry::Once,
+            Need::Optional => Retry::Never,
+        }
+    }
+
+    /// What is left after a run with this outcome.
+    fn after(self, outcome: &Outcome) -> Retry {
+        match (self, outcome) {
+            (Retry::UntilReached(left @ 2..), Outcome::NotReached) => Retry::UntilReached(left - 1),
+            _ => Retry::Never,
+        }
+    }
 }
 
 impl Purpose for Task {}
@@ -181,18 +204,18 @@ impl Sweep<'_, '_> {
         let has_tested_nothing =
             row.end == Ending::Broken || matches!(outcome, Outcome::FailedWithoutFault | Outcome::NotReached);
         if has_tested_nothing && self.may_retry(retry) {
-            self.due.push_back((row.trial, Task::Try(attempt, Retry::Never)));
+            self.due.push_back((row.trial, Task::Try(attempt, retry.after(&outcome))));
             return None;
         }
         let swept = row.sweep.get_or_insert_default();
         swept.scope = Scope::clone(&attempt.scope);
         swept.way = attempt.way;
-        swept.is_optional = !attempt.is_required;
+        swept.is_optional = attempt.need == Need::Optional;
         Some(row)
     }
 
     fn may_retry(&self, retry: Retry) -> bool {
-        retry == Retry::Once && !self.ledger.budget.left().is_zero()
+        retry != Retry::Never && !self.ledger.budget.left().is_zero()
     }
 
     /// Whether a test has waited in vain, so that more time for the workers might have helped.
@@ -237,8 +260,10 @@ impl Series for Sweep<'_, '_> {
         {
             self.add(match next {
                 Next::Rehearse(scope) => Task::Rehearse(scope, Retry::Once),
-                Next::Try(attempt) if attempt.is_required => Task::Try(attempt, Retry::Once),
-                Next::Try(attempt) => Task::Try(attempt, Retry::Never),
+                Next::Try(attempt) => {
+                    let retry = Retry::of(attempt.need);
+                    Task::Try(attempt, retry)
+                }
             });
         }
         let Some((number, task)) = self.due.pop_front() else { return Ok(None) };

@@ -98,7 +98,7 @@ pub(super) struct Attempt {
     pub faults: Vec<CallFault>,
     pub scope: Arc<Scope>,
     pub way: String,
-    pub is_required: bool,
+    pub need: Need,
 }
 
 pub(super) enum Next {
@@ -203,7 +203,7 @@ impl Order {
             rank: rank(&cell),
             is_rehearsed: cell.readiness == Readiness::Ready,
             stage,
-            attempt: Attempt { faults: vec![cell.fault], scope: cell.scope, way: cell.way, is_required },
+            attempt: Attempt { faults: vec![cell.fault], scope: cell.scope, way: cell.way, need: cell.need },
         }
     }
 
@@ -214,7 +214,7 @@ impl Order {
     /// `None` if all that is left waits for a rehearsal.
     pub fn take(&mut self) -> Option<Next> {
         let is_turn_of_pair = (self.taken + 1).is_multiple_of(PAIR_INTERVAL);
-        let may_be_pair = is_turn_of_pair || self.singles.iter().all(|it| !it.attempt.is_required);
+        let may_be_pair = is_turn_of_pair || self.singles.iter().all(|it| it.attempt.need == Need::Optional);
         let pairs = if may_be_pair { &self.pairs[..] } else { &[] };
         let is_waiting = |it: &Candidate| {
             !it.is_rehearsed && self.started.contains(&(it.attempt.scope.clone(), Vec::new()))
@@ -300,7 +300,7 @@ impl Order {
                     faults,
                     scope: Arc::new(scope.clone()),
                     way: String::new(),
-                    is_required: false,
+                    need: Need::Optional,
                 };
                 self.pairs.push(Candidate { attempt, is_rehearsed: true, stage, rank });
             }
