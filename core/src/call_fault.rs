@@ -276,9 +276,15 @@ pub struct Hit {
     pub retried_after_ms: Option<u64>,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
-    /// Whether it hit an open transaction that takes jobs with `SKIP LOCKED`.
+    /// Whether it hit a request for a job, or an open transaction that takes jobs with `SKIP LOCKED`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds_job: bool,
+    /// Whether it hit a reply with an item that the server no longer has, as after `BLPOP`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_removed_job: bool,
+    /// Whether the caller sent nothing after it in the same test, except for a rollback.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_last_call: bool,
 }
 
 impl Hit {

@@ -79,6 +79,15 @@ impl Origin {
         self.test.is_some() && !frames.is_empty() && !self.frames.iter().any(is_shared)
     }
 
+    /// Whether it was sent below a function of the test's own file that the application has called, such as a job.
+    pub fn is_in_callback(&self) -> bool {
+        let frames = self.own_frames();
+        let Some(test) = frames.iter().rposition(|frame| is_test_code(frame)) else { return false };
+        let mut from_callback =
+            frames[..test].iter().skip_while(|frame| path_of(frame) != path_of(&frames[test]));
+        from_callback.any(|frame| !is_test_code(frame))
+    }
+
     /// Whether its stack and the other one begin in the same file.
     pub fn begins_like(&self, frames: &[String]) -> bool {
         self.frames.last().zip(frames.last()).is_some_and(|(own, other)| path_of(own) == path_of(other))
@@ -97,7 +106,7 @@ impl Origin {
 }
 
 /// Whether a `path:line` is in a file that the conventions of test runners set apart from the application.
-fn is_test_code(frame: &str) -> bool {
+pub fn is_test_code(frame: &str) -> bool {
     let path = path_of(frame);
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let is_test_file = matches!(stem, "test" | "tests")
@@ -152,5 +161,9 @@ mod tests {
         assert_eq!(cut_short.path(), ["src/db.ts:3"]);
         let callback = origin(TestPhase::Call, &["db_test.go:7", "transaction.go:3", "db_test.go:5"]);
         assert_eq!(callback.role(), Role::Test);
+        assert!(callback.is_in_callback() && !wrapped.is_in_callback());
+        let through_helper =
+            origin(TestPhase::Call, &["db.go:3", "db_test.go:9", "db_test.go:5", "main.go:1"]);
+        assert!(!through_helper.is_in_callback());
     }
 }

@@ -1,7 +1,7 @@
 //! A call fault that has hit, and what has followed it.
 
 use super::call_faults::{Connection, Seen};
-use super::calls::Write;
+use super::calls::{Job, Write};
 use elenchus_core::call_fault::{Action, CallFault, Hit, Reply};
 use elenchus_core::command_run::COMMAND;
 use elenchus_core::origin::Origin;
@@ -24,7 +24,7 @@ pub struct Strike {
     call: String,
     origin: Arc<Origin>,
     detail: String,
-    holds_job: bool,
+    job: Job,
     /// The digest of the request whose reply it has hit.
     request: Option<u64>,
     course: watch::Sender<Course>,
@@ -48,6 +48,8 @@ struct Course {
     /// The calls whose writes other connections have committed during a delay.
     rival_writes: BTreeSet<String>,
     raced_write: Option<String>,
+    /// Whether the caller has sent any further request, other than a rollback or the clean-up after its test.
+    has_gone_on: bool,
 }
 
 impl Strike {
@@ -62,7 +64,7 @@ impl Strike {
             call: seen.message.name.clone(),
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
-            holds_job: seen.message.holds_job,
+            job: seen.message.job,
             request: seen.message.request,
             course: watch::Sender::new(course),
         }
@@ -127,10 +129,20 @@ impl Strike {
                 course.retried = Some(Instant::now());
                 course.has_retry_succeeded = seen.reply() != Some(Reply::Error);
             }
+            course.has_gone_on |= self.is_further_request(connection, seen);
             if is_delay {
                 self.look_for_race(course, connection, seen);
             }
         });
+    }
+
+    fn is_further_request(&self, connection: &Connection, seen: &Seen) -> bool {
+        let is_own_request = connection.caller == self.fault.caller && seen.reply().is_none();
+        let is_rollback = seen.message.name.eq_ignore_ascii_case("ROLLBACK");
+        let is_after_test = self.origin.body().is_some()
+            && seen.origin.phase.is_some()
+            && seen.origin.body() != self.origin.body();
+        is_own_request && !is_rollback && !is_after_test
     }
 
     /// Whether a reply is to a request that had been committed, and that the same call in the code has sent again.
@@ -174,7 +186,9 @@ impl Strike {
             fault: self.fault.clone(),
             origin: Origin::clone(&self.origin),
             detail: self.detail.clone(),
-            holds_job: self.holds_job,
+            holds_job: self.job == Job::Queued,
+            has_removed_job: self.job == Job::Removed,
+            is_last_call: !course.has_gone_on,
             before_end_ms: ms(Instant::now()),
             lasted_ms: course.ended.map(ms),
             has_given_up: course.has_given_up,

@@ -59,6 +59,29 @@ fn a_job_that_a_thread_of_the_test_has_put_off_is_not_lost_but_an_error_that_one
 }
 
 #[test]
+fn an_error_that_the_application_catches_is_a_violation_only_if_it_hides_a_loss() {
+    let cases = [
+        ("cached", "lose-reply", "GET home", 2, "turned the error into a result"),
+        ("take", "lose-reply", "LPOP jobs", 1, "None != 'render'"),
+        ("work", "lose-request", "LPOP jobs", 2, "the job stayed in its queue"),
+        ("work", "lose-request", "APPEND about", 2, "ended a function of the test"),
+    ];
+    side_by_side(cases, |(test, action, call, code, said)| {
+        if !is_here("redis-server") || !has_modules("redis") {
+            return;
+        }
+        let Some(project) = Project::new(User::Myself) else { return };
+        project.write("pages.py", include_str!("pages.py"));
+        project.write("test_pages.py", include_str!("test_pages.py"));
+        let fault =
+            format!(r#"--set 'application.call-faults=[{{ action = "{action}", call = "{call}" }}]'"#);
+        project
+            .run(&format!("test --system redis {fault} -- python3 -m unittest test_pages.Pages.test_{test}"))
+            .expect(code, &[said]);
+    });
+}
+
+#[test]
 fn a_test_whose_clock_a_restart_outlasts_is_not_accused() {
     let Some(project) = orders() else { return };
     let restart = r#"{ action = "restart", call = "GET /health" }"#;

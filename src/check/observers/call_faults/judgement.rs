@@ -206,7 +206,11 @@ impl<'e> Evidence<'e> {
         let kept_waiting = self.hits.iter().any(has_no_timeout);
         let has_duplicate = self.duplicate().is_some();
 
+        let handling = self.handling(kind);
+        let after_handling = |handling| doubt(format!("{failed}, but {handling}"), Outcome::Undecided);
+
         match kind {
+            ErrorKind::Programming if let Some(handling) = handling => after_handling(handling),
             ErrorKind::Programming if !run.has_hung => violation("programming-error", Outcome::Failed),
             // The test has died before it could notice the duplicate, and the write may be safe to repeat.
             ErrorKind::Connection if has_duplicate => doubt(failed, Outcome::Undecided),
@@ -265,13 +269,7 @@ impl<'e> Evidence<'e> {
                 ),
                 Outcome::Undecided,
             ),
-            ErrorKind::Assertion if self.hits.iter().any(has_left_job_queued) => doubt(
-                format!(
-                    "{failed}, but the job stayed in its queue, so it may be late rather than lost; to tell, start the \
-                     worker with --worker"
-                ),
-                Outcome::Undecided,
-            ),
+            ErrorKind::Assertion if let Some(handling) = handling => after_handling(handling),
             ErrorKind::Assertion if self.has_only_cost_time() => doubt(
                 format!(
                     "{failed}, after it had waited for that reply, which may have outlasted a deadline or a lease (allow 15 s)"
@@ -317,10 +315,14 @@ impl<'e> Evidence<'e> {
         is_at_error && hit.fault.caller == COMMAND && has_broken_connection(hit)
     }
 
-    /// What the failures that follow from one kind of retry share, at whatever calls and tests they show.
+    /// What the failures that follow from one kind of retry or one lossy line share, at whatever calls and tests they show.
     pub fn family(&self) -> Option<String> {
         let [hit] = self.hits else { return None };
-        hit.resent_write.as_ref().map(|_| format!("resent by {}", hit.fault.caller))
+        match hit.origin.own_frames().first() {
+            _ if hit.resent_write.is_some() => Some(format!("resent by {}", hit.fault.caller)),
+            Some(line) if hit.has_removed_job => Some(format!("removed at {line}")),
+            _ => None,
+        }
     }
 
     /// Whether the run has waited for a fault to end, and has failed first.
@@ -365,10 +367,16 @@ impl<'e> Evidence<'e> {
     /// Whether its thread polls for work: it repeats a write that mostly finds nothing to take. A thread that serves the
     /// test's requests does not. A stack that begins in the same file is taken for the same thread.
     fn is_of_worker_thread(&self, origin: &Origin) -> bool {
-        let polls = self.calls.iter().filter(|call| call.caller == COMMAND && call.empty > call.values);
-        let mut takers =
-            polls.flat_map(|call| &call.senders).filter(|it| it.firsts.iter().any(Occurrence::is_write));
-        takers.any(|taker| taker.role == Role::Application && origin.begins_like(&taker.frames))
+        let mut polls = self.calls.iter().filter(|call| call.caller == COMMAND && call.empty > call.values);
+        let is_taken_by_thread = |call: &ApplicationCall| {
+            // A commit has no value either, but it takes nothing. Any reply to a script counts as a write.
+            let takes = |first: &Occurrence| {
+                first.is_write() && (first.reply == Some(Reply::Value) || !call.detail.is_empty())
+            };
+            let mut takers = call.senders.iter().filter(|it| it.firsts.iter().any(takes));
+            takers.any(|taker| taker.role == Role::Application && origin.begins_like(&taker.frames))
+        };
+        polls.any(is_taken_by_thread)
     }
 
     /// How much longer than usual the run has gone on after a fault was over.
@@ -421,13 +429,8 @@ fn has_repeated_to_stub(hit: &Hit) -> bool {
     is_stub && !hit.fault.action.is_at_request() && hit.retried_after_ms.is_some()
 }
 
-/// Whether the test has run a step of a worker itself, and the fault has rolled that back. The next step would repeat it.
-fn has_left_job_queued(hit: &Hit) -> bool {
-    hit.holds_job && hit.fault.caller == COMMAND && has_broken_connection(hit)
-}
-
 /// A delay leaves its connection intact, unless the caller closes it. A worker's trouble may reach the test in any form.
-fn has_broken_connection(hit: &Hit) -> bool {
+pub(super) fn has_broken_connection(hit: &Hit) -> bool {
     hit.fault.action != Action::DelayReply
         || hit.has_given_up
         || hit.lasted_ms.is_none()

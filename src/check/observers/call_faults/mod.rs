@@ -3,6 +3,7 @@
 //! A connection error is no violation, and neither is the error that a fault has injected.
 //! `docs/reference/call-faults.md` has the rules as a table.
 
+mod handling;
 mod healing;
 mod judgement;
 mod swept;

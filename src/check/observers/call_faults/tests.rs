@@ -23,6 +23,8 @@ fn hit(action: Action) -> Hit {
         retried_after_ms: None,
         raced_write: None,
         holds_job: false,
+        has_removed_job: false,
+        is_last_call: false,
     }
 }
 
@@ -103,6 +105,38 @@ fn a_job_that_a_step_of_the_test_has_left_in_its_queue_is_not_lost() {
     expect(&of(COMMAND), &recovers(Assertion), Unknown, None);
     expect(&of(COMMAND), &recovers(Programming), Invalid, Some("programming-error"));
     expect(&of("worker"), &recovers(Assertion), Invalid, Some("assertion"));
+}
+
+#[test]
+fn an_error_that_became_a_result_accuses_nobody_unless_it_hides_a_loss() {
+    let at = |frames: &[&str]| Hit {
+        fault: CallFault::at(Action::LoseReply, COMMAND, "GET"),
+        origin: Origin { frames: frames.iter().map(|frame| (*frame).into()).collect(), ..Origin::default() },
+        ..hit(Action::LoseReply)
+    };
+    let followed = at(&["cache.py:3", "tests.py:9"]);
+    let last = Hit { is_last_call: true, ..followed.clone() };
+    let in_job = at(&["cache.py:3", "tests.py:5", "worker.py:7", "tests.py:9"]);
+    expect(&last, &recovers(Assertion), Unknown, None);
+    expect(&in_job, &recovers(Assertion), Unknown, None);
+    let popped = Hit { has_removed_job: true, ..last.clone() };
+    let retried = Hit { retried_after_ms: Some(5), ..in_job };
+    for hit in [followed, popped, retried] {
+        expect(&hit, &recovers(Assertion), Invalid, Some("assertion"));
+    }
+
+    let fails_at = |line: &str| {
+        let mut runs = recovers(Programming);
+        let chain = vec![TestError { types: vec!["TypeError".into()], ..TestError::default() }];
+        runs[0].tests.failures = vec![Failure { chain, frames: vec![line.into()], ..Failure::default() }];
+        runs
+    };
+    expect(&last, &fails_at("tests.py:10"), Unknown, None);
+    expect(&last, &fails_at("cache.py:5"), Invalid, Some("programming-error"));
+    let mut in_earlier_test = last;
+    in_earlier_test.origin.test = Some("an earlier one".into());
+    in_earlier_test.origin.phase = Some(TestPhase::Call);
+    expect(&in_earlier_test, &fails_at("tests.py:10"), Invalid, Some("programming-error"));
 }
 
 #[test]
@@ -229,14 +263,21 @@ fn work_beside_the_test_may_only_be_late_if_the_fault_has_cost_time() {
     expect(&at(Action::Restart, &["queue.go:7"]), &runs, Unknown, None);
     expect(&at(Action::LoseRequest, &["queue.go:7"]), &runs, Invalid, Some("assertion"));
 
-    let firsts = vec![Occurrence { change: Change::Committed, ..Occurrence::default() }];
-    let senders = vec![Sender { frames: vec!["queue.go:3".into()], firsts, ..Sender::default() }];
-    let polls = [ApplicationCall { caller: COMMAND.into(), empty: 9, senders, ..ApplicationCall::default() }];
+    let writing_with = |reply| {
+        let firsts =
+            vec![Occurrence { reply: Some(reply), change: Change::Committed, ..Occurrence::default() }];
+        let senders = vec![Sender { frames: vec!["queue.go:3".into()], firsts, ..Sender::default() }];
+        [ApplicationCall { caller: COMMAND.into(), empty: 9, senders, ..ApplicationCall::default() }]
+    };
+    let polls = writing_with(Reply::Value);
+    let commits = writing_with(Reply::Empty);
     let lost = at(Action::LoseRequest, &["queue.go:7"]);
     let raced = Hit { raced_write: Some("INSERT".into()), ..at(Action::DelayReply, &["queue.go:7"]) };
-    for (hit, validity) in [(lost, Unknown), (raced, Invalid)] {
+    for (hit, calls, validity) in
+        [(&lost, &polls, Unknown), (&lost, &commits, Invalid), (&raced, &polls, Invalid)]
+    {
         let verdict =
-            checker(&hit).of_faults(&runs, &polls, (std::slice::from_ref(&hit), 1), &mut Swept::default());
+            checker(hit).of_faults(&runs, calls, (std::slice::from_ref(hit), 1), &mut Swept::default());
         assert_eq!(verdict.validity, validity, "{}", verdict.why);
     }
 
@@ -356,6 +397,33 @@ fn a_stall_names_the_call_that_has_ceased() {
 }
 
 #[test]
+fn a_stall_needs_no_second_trial_if_the_command_has_asked_the_old_workers_for_the_same() {
+    let is_proven = |action, sent: &[&str], taken: &[&str]| {
+        let with_calls = |run, sent: &[&str], taken: &[&str]| {
+            let of_worker =
+                |call: &&str| WorkerCall { worker: "mail".into(), call: (*call).into(), values: 2 };
+            let own_calls = sent.iter().map(|call| (*call).into()).collect();
+            CommandRun { own_calls, worker_calls: taken.iter().map(of_worker).collect(), ..run }
+        };
+        let healed = with_calls(run(Healed, Some(Assertion)), sent, taken);
+        let renewed = with_calls(run(NewWorkers, None), &["PING", "RPUSH mail"], &["BLPOP mail"]);
+        let runs = [run(Faults, None), healed.clone(), healed, renewed];
+        let hit = hit(action);
+        let mut swept = Swept::default();
+        let verdict = checker(&hit).of_faults(&runs, &[], (std::slice::from_ref(&hit), 1), &mut swept);
+        assert_eq!(verdict.class.as_deref(), Some("stall"));
+        swept.is_proven
+    };
+    assert!(is_proven(Action::Restart, &["PING", "RPUSH mail"], &[]));
+    assert!(!is_proven(Action::Restart, &["PING"], &[]), "the test has failed before it asked for work");
+    assert!(
+        !is_proven(Action::Restart, &["PING", "RPUSH mail"], &["BLPOP mail"]),
+        "the worker took its work"
+    );
+    assert!(!is_proven(Action::KillCaller, &["PING", "RPUSH mail"], &[]), "it may still have been starting");
+}
+
+#[test]
 fn a_stall_is_proved_by_new_workers_and_an_allowed_error_does_not_hide_it() {
     let restart = hit(Action::Restart);
     let stalled = |first, last| {
@@ -393,33 +461,6 @@ fn an_accepted_error_passes_at_any_call_and_hides_no_other() {
     let mut runs = recovers(Other);
     runs[0].error.as_mut().expect("it has failed").message = "another".into();
     assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
-}
-
-#[test]
-fn a_stall_needs_no_second_trial_if_the_command_has_asked_the_old_workers_for_the_same() {
-    let is_proven = |action, sent: &[&str], taken: &[&str]| {
-        let with_calls = |run, sent: &[&str], taken: &[&str]| {
-            let of_worker =
-                |call: &&str| WorkerCall { worker: "mail".into(), call: (*call).into(), values: 2 };
-            let own_calls = sent.iter().map(|call| (*call).into()).collect();
-            CommandRun { own_calls, worker_calls: taken.iter().map(of_worker).collect(), ..run }
-        };
-        let healed = with_calls(run(Healed, Some(Assertion)), sent, taken);
-        let renewed = with_calls(run(NewWorkers, None), &["PING", "RPUSH mail"], &["BLPOP mail"]);
-        let runs = [run(Faults, None), healed.clone(), healed, renewed];
-        let hit = hit(action);
-        let mut swept = Swept::default();
-        let verdict = checker(&hit).of_faults(&runs, &[], (std::slice::from_ref(&hit), 1), &mut swept);
-        assert_eq!(verdict.class.as_deref(), Some("stall"));
-        swept.is_proven
-    };
-    assert!(is_proven(Action::Restart, &["PING", "RPUSH mail"], &[]));
-    assert!(!is_proven(Action::Restart, &["PING"], &[]), "the test has failed before it asked for work");
-    assert!(
-        !is_proven(Action::Restart, &["PING", "RPUSH mail"], &["BLPOP mail"]),
-        "the worker took its work"
-    );
-    assert!(!is_proven(Action::KillCaller, &["PING", "RPUSH mail"], &[]), "it may still have been starting");
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub(super) struct Transaction {
     /// What has happened since the last reply.
     committed: Vec<Write>,
     has_written: bool,
-    /// See [`Message::holds_job`](super::Message::holds_job).
+    /// See [`Decoder::holds_job`](super::Decoder::holds_job).
     pub holds_job: bool,
 }
 

@@ -99,8 +99,18 @@ pub(crate) struct Message {
     pub refusals: Vec<Action>,
     /// Only in a reply: the server has only asked for more, and the driver goes on with the same call.
     pub is_interim: bool,
-    /// Whether its transaction takes jobs with `SKIP LOCKED`, and is still open. A rollback returns them to their queue.
-    pub holds_job: bool,
+    pub job: Job,
+}
+
+/// What becomes of the jobs that a call takes from a queue, if its connection breaks at a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Job {
+    /// It takes none, or moves them to another place on the server.
+    Unknown,
+    /// They stay in their queue: it has not yet taken them, or its transaction is still open.
+    Queued,
+    /// The server no longer has them.
+    Removed,
 }
 
 /// Where a message has ended.
@@ -122,6 +132,7 @@ struct Found {
     request: Option<u64>,
     refusals: Vec<Action>,
     is_interim: bool,
+    job: Job,
     /// How many bytes the decoder has taken since its end, because its effect was not known before.
     bytes_ago: usize,
 }
@@ -136,13 +147,14 @@ impl Found {
             request: None,
             refusals: Vec::new(),
             is_interim: false,
+            job: Job::Unknown,
             bytes_ago: 0,
         }
     }
 
     fn into_message(self, protocol: &'static str) -> Message {
-        let Found { kind, name, detail, effect, request, refusals, is_interim, bytes_ago: _ } = self;
-        Message { protocol, kind, name, detail, effect, request, refusals, is_interim, holds_job: false }
+        let Found { kind, name, detail, effect, request, refusals, is_interim, job, bytes_ago: _ } = self;
+        Message { protocol, kind, name, detail, effect, request, refusals, is_interim, job }
     }
 }
 
@@ -159,7 +171,7 @@ trait Decoder: Send {
     /// Takes that piece.
     fn take(&mut self, side: Side, piece: Piece<'_>) -> Decoded;
 
-    /// See [`Message::holds_job`].
+    /// Whether its transaction takes jobs with `SKIP LOCKED`, and is still open. A rollback returns them to their queue.
     fn holds_job(&self) -> bool {
         false
     }
@@ -325,9 +337,8 @@ fn decode(
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
         for found in decoder.take(side, piece)? {
             let position = Position { unread: bytes.len().saturating_add(found.bytes_ago).min(watched) };
-            let message =
-                Message { holds_job: decoder.holds_job(), ..found.into_message(decoder.protocol()) };
-            report(message, position);
+            let job = if decoder.holds_job() { Job::Queued } else { found.job };
+            report(Found { job, ..found }.into_message(decoder.protocol()), position);
         }
     }
     Ok(())

@@ -20,10 +20,18 @@ enum Sign {
     PositiveNumber,
     /// What it has taken. With another value, it is another write.
     Popped,
+    /// The same, if the server keeps it elsewhere.
+    Moved,
     /// The same after the name of a stream or a cursor, which is there even if it has taken nothing.
     Claimed,
     /// The reply of a script tells nothing. Only its text can.
     Script,
+}
+
+impl Sign {
+    fn takes(self) -> bool {
+        matches!(self, Sign::Popped | Sign::Moved | Sign::Claimed)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -40,7 +48,7 @@ const fn cumulative(sign: Sign) -> Rule {
     Rule { sign, is_idempotent: false }
 }
 
-const WRITING: [(Rule, &str); 8] = [
+const WRITING: [(Rule, &str); 9] = [
     (
         idempotent(Sign::Any),
         "BITOP FLUSHALL FLUSHDB GEOADD GEOSEARCHSTORE GETSET HMSET HSET LSET LTRIM MSET PFMERGE PSETEX RENAME RESTORE \
@@ -61,9 +69,9 @@ const WRITING: [(Rule, &str); 8] = [
     (cumulative(Sign::PositiveNumber), "LINSERT LPUSHX LREM PUBLISH RPUSHX SPUBLISH"),
     (
         cumulative(Sign::Popped),
-        "BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH BZMPOP BZPOPMAX BZPOPMIN GETDEL HGETDEL LMOVE LMPOP LPOP RPOP RPOPLPUSH \
-         SPOP XCLAIM ZMPOP ZPOPMAX ZPOPMIN",
+        "BLMPOP BLPOP BRPOP BZMPOP BZPOPMAX BZPOPMIN GETDEL HGETDEL LMPOP LPOP RPOP SPOP ZMPOP ZPOPMAX ZPOPMIN",
     ),
+    (cumulative(Sign::Moved), "BLMOVE BRPOPLPUSH LMOVE RPOPLPUSH XCLAIM"),
     (cumulative(Sign::Claimed), "XAUTOCLAIM XREADGROUP"),
     (idempotent(Sign::Script), "EVAL EVALSHA FCALL"),
 ];
@@ -80,6 +88,11 @@ pub(super) fn can_write(verb: &str) -> bool {
 /// Whether each success of this command adds to the data again.
 pub(super) fn always_adds(verb: &str) -> bool {
     RULES.get(verb).is_some_and(|rule| rule.sign == Sign::NotNull && !rule.is_idempotent)
+}
+
+/// Whether it takes an item from a queue.
+pub(super) fn takes(verb: &str) -> bool {
+    RULES.get(verb).is_some_and(|rule| rule.sign.takes())
 }
 
 /// What is remembered about a command until its reply.
@@ -123,6 +136,18 @@ impl Command {
         self.script.as_deref().and_then(scripts::known).is_some_and(|script| script.always_adds)
     }
 
+    /// Whether it takes an item from a queue, itself or in its script.
+    pub fn takes(&self) -> bool {
+        let has_taking_script =
+            self.script.as_deref().and_then(scripts::known).is_some_and(|script| script.takes);
+        has_taking_script || self.writing.is_some_and(|(rule, _)| rule.sign.takes())
+    }
+
+    /// Whether the server no longer has what it returns.
+    pub fn removes(&self) -> bool {
+        self.writing.is_some_and(|(rule, _)| rule.sign == Sign::Popped)
+    }
+
     /// `None` unless it can write.
     pub fn digest(&self) -> Option<u64> {
         self.writing.map(|(_, digest)| digest)
@@ -139,7 +164,7 @@ impl Command {
         let has_written = match sign {
             _ if reply.is_error => false,
             Sign::Any => true,
-            Sign::NotNull | Sign::Popped => reply.count > 0,
+            Sign::NotNull | Sign::Popped | Sign::Moved => reply.count > 0,
             Sign::PositiveNumber => reply.has_positive_number,
             Sign::Claimed => reply.count > 1,
             Sign::Script => !self.has_read_only_script(),
@@ -147,10 +172,7 @@ impl Command {
         if !has_written {
             return None;
         }
-        let digest = match sign {
-            Sign::Popped | Sign::Claimed => Digest::of_all(&[request, reply.digest.finish()]),
-            Sign::Any | Sign::NotNull | Sign::PositiveNumber | Sign::Script => request,
-        };
+        let digest = if sign.takes() { Digest::of_all(&[request, reply.digest.finish()]) } else { request };
         let is_idempotent = is_idempotent && !self.has_adding_script();
         Some(Write { call: call.into(), digest, is_idempotent })
     }

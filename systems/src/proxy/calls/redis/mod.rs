@@ -10,7 +10,7 @@ mod scripts;
 use super::editor::Edge;
 use super::pending::Pending;
 use super::pieces::{Piece, Want};
-use super::{Decoded, Decoder, Effect, Found, Kind, Shape, Side, Undecodable, names};
+use super::{Decoded, Decoder, Effect, Found, Job, Kind, Shape, Side, Undecodable, names};
 use commands::Command;
 use elenchus_core::call_fault::Action;
 use reader::{ITEMS_MAX, Reader, Reading, Value};
@@ -51,6 +51,16 @@ impl Awaited {
             Awaited::Transaction(commands) => commands.iter().any(Command::needs_primary),
             Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => false,
         }
+    }
+
+    /// What is left of the job that it has taken, after a reply of this shape.
+    fn job_after(&self, shape: Shape) -> Job {
+        let removes = match self {
+            Awaited::Result(command) => command.removes(),
+            Awaited::Transaction(commands) => commands.iter().any(Command::removes),
+            Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => false,
+        };
+        if removes && shape == Shape::Value { Job::Removed } else { Job::Unknown }
     }
 
     fn effect(&self, call: &str, reply: &Value) -> Effect {
@@ -126,10 +136,20 @@ impl Redis {
         let (name, awaited) = self.call(name, command);
         let refusals =
             if is_refusable && awaited.needs_primary() { vec![Action::ReadOnly] } else { Vec::new() };
+        let job = if matches!(&awaited, Awaited::Result(command) if command.takes()) {
+            Job::Queued
+        } else {
+            Job::Unknown
+        };
         let found = match awaited {
             Awaited::Queueing => Vec::new(),
             _ => {
-                vec![Found { detail: awaited.detail(), refusals, ..Found::new(Kind::Request, name.clone()) }]
+                vec![Found {
+                    detail: awaited.detail(),
+                    refusals,
+                    job,
+                    ..Found::new(Kind::Request, name.clone())
+                }]
             }
         };
         if is_answered {
@@ -190,6 +210,7 @@ impl Redis {
             (found, awaited) => {
                 let request = if let Awaited::Result(command) = &awaited { command.digest() } else { None };
                 Some(Found {
+                    job: awaited.job_after(shape),
                     detail: awaited.detail(),
                     effect: awaited.effect(&found.name, value),
                     request,

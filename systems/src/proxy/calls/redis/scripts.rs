@@ -4,7 +4,7 @@
 
 use super::super::names;
 use super::super::pieces::KEPT_MAX;
-use super::commands::{always_adds, can_write};
+use super::commands::{always_adds, can_write, takes};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -25,6 +25,8 @@ pub(super) struct Script {
     pub can_write: bool,
     /// Whether it calls a command such as `INCR` before any branch. Any other script may be a poll or a read.
     pub always_adds: bool,
+    /// Whether it calls a command such as `RPOP`.
+    pub takes: bool,
 }
 
 /// Returns its hash.
@@ -62,6 +64,7 @@ fn read(text: &[u8]) -> Script {
     // The end of a very long script is not seen.
     let mut writes = text.len() >= KEPT_MAX;
     let mut adds = false;
+    let mut has_take = false;
     for (at, call) in code.match_indices("call") {
         let before = &code[..at];
         let after = code[at + call.len()..].trim_start();
@@ -75,12 +78,13 @@ fn read(text: &[u8]) -> Script {
             continue;
         };
         writes |= can_write(&command);
+        has_take |= takes(&command);
         adds |= always_adds(&command) && !has_branch(before);
         if shown.len() < SHOWN_COMMANDS_MAX && !shown.contains(&command) {
             shown.push(command);
         }
     }
-    Script { commands: shown.join(", "), can_write: writes, always_adds: adds }
+    Script { commands: shown.join(", "), can_write: writes, always_adds: adds, takes: has_take }
 }
 
 fn has_branch(code: &str) -> bool {

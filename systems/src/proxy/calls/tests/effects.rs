@@ -5,7 +5,7 @@
 
 use super::super::Side::{Client, Server};
 use super::super::sql::{Dialect, Query};
-use super::super::{Conversation, Effect, Kind, Side, amqp, names};
+use super::super::{Conversation, Effect, Job, Kind, Side, amqp, names};
 use super::{Turns, amqp_frame, lines, messages, mysql_packets, postgres_messages, redis_commands, sized};
 use elenchus_core::random::Seed;
 
@@ -357,5 +357,20 @@ fn a_statement_is_idempotent_unless_it_adds_rows_or_builds_on_their_values() {
     ] {
         let write = Query::parse(sql.as_bytes(), None, Dialect::Postgres).write(0).unwrap();
         assert_eq!(write.is_idempotent, is_idempotent, "{sql}");
+    }
+}
+
+#[test]
+fn a_job_is_gone_from_redis_only_once_a_pop_has_returned_it() {
+    for (command, reply, jobs) in [
+        ("LPOP jobs", "$1\na\n", [Job::Queued, Job::Removed]),
+        ("LPOP jobs", "$-1\n", [Job::Queued, Job::Unknown]),
+        ("RPOPLPUSH jobs active", "$1\na\n", [Job::Queued, Job::Unknown]),
+        ("EVAL redis.call('RPOP',KEYS[1]) 1 jobs", "$1\na\n", [Job::Queued, Job::Unknown]),
+        ("RPUSH jobs a", ":1\n", [Job::Unknown, Job::Unknown]),
+    ] {
+        let turns = vec![redis_commands(&[command]), lines(Server, reply)];
+        let seen = Vec::from_iter(messages(&turns, || usize::MAX).iter().map(|message| message.job));
+        assert_eq!(seen, jobs, "{command}");
     }
 }
