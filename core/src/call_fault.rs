@@ -247,6 +247,20 @@ impl fmt::Display for CallFault {
     }
 }
 
+/// What a fault at a message costs the caller, as far as the protocol tells.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Loss {
+    #[default]
+    Unknown,
+    /// A job stays in its queue: the call has not yet taken it, or its transaction with `SKIP LOCKED` is still open.
+    Turn,
+    /// An item that the server no longer has, as after `BLPOP`.
+    Item,
+    /// A key of Redis that would have expired anyway, or only the handshake of a connection to Redis.
+    CacheEntry,
+}
+
 /// A fault that has reached its call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -276,12 +290,8 @@ pub struct Hit {
     pub retried_after_ms: Option<u64>,
     /// The write that another connection committed during a delay, and the delayed caller afterwards.
     pub raced_write: Option<String>,
-    /// Whether it hit a request for a job, or an open transaction that takes jobs with `SKIP LOCKED`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub holds_job: bool,
-    /// Whether it hit a reply with an item that the server no longer has, as after `BLPOP`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_removed_job: bool,
+    #[serde(default)]
+    pub loss: Loss,
     /// Whether the caller sent nothing after it in the same test, except for a rollback.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_last_call: bool,

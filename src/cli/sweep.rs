@@ -68,11 +68,11 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
 
 /// Prints where else the trials of a `group` have failed, besides the one that is `shown`.
 pub(super) fn print_details(shown: &Row, group: &[&Row]) {
-    if group.iter().all(|row| may_be_honest_error(row)) {
+    if may_be_honest_error(shown) {
         terminal::wrapped(
             "  is it real? ",
-            "each of these faults hit the command's own call. If your code turns the connection error into a result, \
-             such as \"try later\", let the test accept that result",
+            "the fault hit the command's own call. If your code is meant to behave like this after a connection error, \
+             let the test allow that, or pass the signature to --accept",
         );
     }
     let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| row.call_faults()));

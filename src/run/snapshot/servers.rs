@@ -7,16 +7,13 @@ use crate::plan::{Testbed, TrialSpec};
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::process::NodeId;
 use elenchus_host::redirect::protocol::Protocol;
+use elenchus_systems::proxy::is_redis_greeting;
 use std::path::Path;
 
 /// The programs that have all their data in their directory after a graceful stop, each with the protocol of its calls.
 const PROGRAMS: [(&str, &str); 3] = [("postgres", "postgres"), ("mysqld", "mysql"), ("mariadbd", "mysql")];
 /// The statements whose effect a restart changes.
 const VOLATILE: [&str; 3] = ["SET GLOBAL ", "SET @@GLOBAL.", "ALTER SYSTEM "];
-
-/// The commands with which a driver opens a connection to Redis. They affect only that connection.
-const REDIS_GREETINGS: [&str; 7] =
-    ["HELLO", "AUTH", "PING", "SELECT", "CLIENT SETINFO", "CLIENT SETNAME", "CLIENT MAINT_NOTIFICATIONS"];
 
 /// The instances whose directories can take the place of their installation.
 pub(crate) fn copyable(plan: &TrialSpec) -> Vec<NodeId> {
@@ -36,13 +33,6 @@ pub(in crate::run) fn is_kept_in_files(plan: &TrialSpec, call: &ApplicationCall)
     }
     let is_volatile = VOLATILE.iter().any(|statement| name.starts_with(statement));
     reaches_copyable(plan, call) && !is_volatile && !has_other_sql_server(plan)
-}
-
-fn is_redis_greeting(command: &str) -> bool {
-    let is_named = |greeting: &&str| {
-        command.strip_prefix(greeting).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
-    };
-    REDIS_GREETINGS.iter().any(is_named)
 }
 
 /// The protocol does not tell the calls to such a server from those to one that is copied.

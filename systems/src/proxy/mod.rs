@@ -36,7 +36,7 @@ mod tests;
 
 pub use call_faults::CallFaults;
 pub(crate) use call_log::CallLog;
-pub use calls::is_named;
+pub use calls::{is_named, is_redis_greeting};
 pub use cut::{DELAY_MAX, SILENCE_MAX};
 pub use leader::LeaderQuestion;
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};

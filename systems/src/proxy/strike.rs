@@ -1,8 +1,8 @@
 //! A call fault that has hit, and what has followed it.
 
 use super::call_faults::{Connection, Seen};
-use super::calls::{Job, Write};
-use elenchus_core::call_fault::{Action, CallFault, Hit, Reply};
+use super::calls::Write;
+use elenchus_core::call_fault::{Action, CallFault, Hit, Loss, Reply};
 use elenchus_core::command_run::COMMAND;
 use elenchus_core::origin::Origin;
 use elenchus_core::process::NodeId;
@@ -24,7 +24,7 @@ pub struct Strike {
     call: String,
     origin: Arc<Origin>,
     detail: String,
-    job: Job,
+    loss: Loss,
     /// The digest of the request whose reply it has hit.
     request: Option<u64>,
     course: watch::Sender<Course>,
@@ -64,7 +64,7 @@ impl Strike {
             call: seen.message.name.clone(),
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
-            job: seen.message.job,
+            loss: seen.message.loss,
             request: seen.message.request,
             course: watch::Sender::new(course),
         }
@@ -186,8 +186,7 @@ impl Strike {
             fault: self.fault.clone(),
             origin: Origin::clone(&self.origin),
             detail: self.detail.clone(),
-            holds_job: self.job == Job::Queued,
-            has_removed_job: self.job == Job::Removed,
+            loss: self.loss,
             is_last_call: !course.has_gone_on,
             before_end_ms: ms(Instant::now()),
             lasted_ms: course.ended.map(ms),

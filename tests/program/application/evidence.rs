@@ -62,6 +62,8 @@ fn a_job_that_a_thread_of_the_test_has_put_off_is_not_lost_but_an_error_that_one
 fn an_error_that_the_application_catches_is_a_violation_only_if_it_hides_a_loss() {
     let cases = [
         ("cached", "lose-reply", "GET home", 2, "turned the error into a result"),
+        ("fill", "lose-request", "SET news", 2, "which a cache may ignore"),
+        ("order", "lose-request", "SET order", 1, "None != 'new'"),
         ("take", "lose-reply", "LPOP jobs", 1, "None != 'render'"),
         ("work", "lose-request", "LPOP jobs", 2, "the job stayed in its queue"),
         ("work", "lose-request", "APPEND about", 2, "ended a function of the test"),

@@ -1,4 +1,4 @@
-"""Catches every connection error. That is right for the cache and for a job, but a pop may lose its item."""
+"""Catches every connection error. That is right for the cache and for a job, but it may lose an item or an order."""
 
 import contextlib
 import os
@@ -13,6 +13,11 @@ def cached(name: str) -> object:
     with contextlib.suppress(redis.ConnectionError):
         return server.get(name)
     return None
+
+
+def store(name: str, seconds: int | None) -> None:
+    with contextlib.suppress(redis.ConnectionError):
+        server.set(name, "new", ex=seconds)
 
 
 def take() -> object:

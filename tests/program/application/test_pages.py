@@ -12,6 +12,14 @@ class Pages(unittest.TestCase):
     def test_cached(self) -> None:
         self.assertEqual(pages.cached("home"), "welcome")
 
+    def test_fill(self) -> None:
+        pages.store("news", 600)
+        self.assertEqual(pages.cached("news"), "new")
+
+    def test_order(self) -> None:
+        pages.store("order", None)
+        self.assertEqual(pages.cached("order"), "new")
+
     def test_take(self) -> None:
         self.assertEqual(pages.take(), "render")
 

@@ -2,7 +2,7 @@
 
 use super::super::test_errors::Reason;
 use super::judgement::{Evidence, has_broken_connection};
-use elenchus_core::call_fault::Hit;
+use elenchus_core::call_fault::{Hit, Loss};
 use elenchus_core::command_run::{COMMAND, ErrorKind};
 use elenchus_core::origin::{Role, is_test_code};
 use elenchus_core::test_report::TestPhase;
@@ -17,6 +17,8 @@ pub(super) enum Handling {
     BecameResult,
     /// A job or a hook that the test has defined could not do its part.
     EndedCallback,
+    /// The test has insisted on a hit. If other writes are dropped too, the faults at those show it.
+    MissedCache,
 }
 
 impl fmt::Display for Handling {
@@ -27,6 +29,7 @@ impl fmt::Display for Handling {
             }
             Handling::BecameResult => "no call followed, so the application may only have turned the error into a result",
             Handling::EndedCallback => "the error ended a function of the test that the application had called",
+            Handling::MissedCache => "only a handshake or a key that expires was lost, which a cache may ignore",
         })
     }
 }
@@ -38,7 +41,7 @@ impl Evidence<'_> {
         let is_expectation = kind == ErrorKind::Assertion || self.has_stumbled_over_result(last);
         if !is_expectation || self.runs[0].has_hung || self.duplicate().is_some() {
             None
-        } else if self.hits.iter().any(|hit| hit.holds_job && has_failed_command(hit)) {
+        } else if self.hits.iter().any(|hit| hit.loss == Loss::Turn && has_failed_command(hit)) {
             Some(Handling::LeftJobQueued)
         } else if !has_failed_command(last)
             || self.hits.iter().any(has_done_harm)
@@ -47,7 +50,11 @@ impl Evidence<'_> {
             None
         } else if last.is_last_call {
             Some(Handling::BecameResult)
-        } else if last.origin.is_in_callback() && last.retried_after_ms.is_none() {
+        } else if last.retried_after_ms.is_some() {
+            None
+        } else if last.loss == Loss::CacheEntry {
+            Some(Handling::MissedCache)
+        } else if last.origin.is_in_callback() {
             Some(Handling::EndedCallback)
         } else {
             None
@@ -76,7 +83,7 @@ fn has_failed_command(hit: &Hit) -> bool {
 
 /// Whether the proxy has seen more than an error.
 fn has_done_harm(hit: &Hit) -> bool {
-    hit.has_removed_job
+    hit.loss == Loss::Item
         || hit.resent_write.is_some()
         || hit.raced_write.is_some()
         || hit.overtaken_by.is_some()

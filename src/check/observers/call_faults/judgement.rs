@@ -8,7 +8,7 @@ use crate::run::application::runners::console::Summary;
 use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
 use elenchus_core::application_call::{ApplicationCall, LOCAL_HTTP, Occurrence};
-use elenchus_core::call_fault::{Action, Hit, Reply};
+use elenchus_core::call_fault::{Action, Hit, Loss, Reply};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::origin::{Origin, Role};
@@ -320,7 +320,7 @@ impl<'e> Evidence<'e> {
         let [hit] = self.hits else { return None };
         match hit.origin.own_frames().first() {
             _ if hit.resent_write.is_some() => Some(format!("resent by {}", hit.fault.caller)),
-            Some(line) if hit.has_removed_job => Some(format!("removed at {line}")),
+            Some(line) if hit.loss == Loss::Item => Some(format!("removed at {line}")),
             _ => None,
         }
     }

@@ -1,7 +1,7 @@
 use super::*;
 use Validity::{Invalid, Unknown, Valid};
 use elenchus_core::application_call::{Change, Occurrence, Sender};
-use elenchus_core::call_fault::{Action, Reply};
+use elenchus_core::call_fault::{Action, Loss, Reply};
 use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
 use elenchus_core::command_run::Phase::{self, Faults, Healed, NewWorkers};
 use elenchus_core::command_run::{Repetition, RunError, WorkerCall};
@@ -22,8 +22,7 @@ fn hit(action: Action) -> Hit {
         resent_write: None,
         retried_after_ms: None,
         raced_write: None,
-        holds_job: false,
-        has_removed_job: false,
+        loss: Loss::Unknown,
         is_last_call: false,
     }
 }
@@ -99,7 +98,7 @@ fn a_write_that_ran_twice_counts_only_if_the_test_then_fails() {
 fn a_job_that_a_step_of_the_test_has_left_in_its_queue_is_not_lost() {
     let of = |caller| Hit {
         fault: CallFault::at(Action::LoseReply, caller, "UPDATE"),
-        holds_job: true,
+        loss: Loss::Turn,
         ..hit(Action::LoseReply)
     };
     expect(&of(COMMAND), &recovers(Assertion), Unknown, None);
@@ -119,7 +118,8 @@ fn an_error_that_became_a_result_accuses_nobody_unless_it_hides_a_loss() {
     let in_job = at(&["cache.py:3", "tests.py:5", "worker.py:7", "tests.py:9"]);
     expect(&last, &recovers(Assertion), Unknown, None);
     expect(&in_job, &recovers(Assertion), Unknown, None);
-    let popped = Hit { has_removed_job: true, ..last.clone() };
+    expect(&Hit { loss: Loss::CacheEntry, ..followed.clone() }, &recovers(Assertion), Unknown, None);
+    let popped = Hit { loss: Loss::Item, ..last.clone() };
     let retried = Hit { retried_after_ms: Some(5), ..in_job };
     for hit in [followed, popped, retried] {
         expect(&hit, &recovers(Assertion), Invalid, Some("assertion"));

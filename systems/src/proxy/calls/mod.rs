@@ -38,10 +38,11 @@ pub(crate) use editor::Editor;
 pub(crate) use effects::{Effect, Write};
 pub(crate) use http::refusal as http_refusal;
 pub use names::is_named;
+pub use redis::is_greeting as is_redis_greeting;
 
 use editor::Edge;
 use elenchus_core::application_call::UNKNOWN_PROTOCOL;
-use elenchus_core::call_fault::Action;
+use elenchus_core::call_fault::{Action, Loss};
 use elenchus_host::redirect::protocol::{opens_mysql, opens_postgres, opens_redis};
 use pieces::{Piece, Pieces, Want};
 
@@ -99,18 +100,7 @@ pub(crate) struct Message {
     pub refusals: Vec<Action>,
     /// Only in a reply: the server has only asked for more, and the driver goes on with the same call.
     pub is_interim: bool,
-    pub job: Job,
-}
-
-/// What becomes of the jobs that a call takes from a queue, if its connection breaks at a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Job {
-    /// It takes none, or moves them to another place on the server.
-    Unknown,
-    /// They stay in their queue: it has not yet taken them, or its transaction is still open.
-    Queued,
-    /// The server no longer has them.
-    Removed,
+    pub loss: Loss,
 }
 
 /// Where a message has ended.
@@ -132,7 +122,7 @@ struct Found {
     request: Option<u64>,
     refusals: Vec<Action>,
     is_interim: bool,
-    job: Job,
+    loss: Loss,
     /// How many bytes the decoder has taken since its end, because its effect was not known before.
     bytes_ago: usize,
 }
@@ -147,14 +137,14 @@ impl Found {
             request: None,
             refusals: Vec::new(),
             is_interim: false,
-            job: Job::Unknown,
+            loss: Loss::Unknown,
             bytes_ago: 0,
         }
     }
 
     fn into_message(self, protocol: &'static str) -> Message {
-        let Found { kind, name, detail, effect, request, refusals, is_interim, job, bytes_ago: _ } = self;
-        Message { protocol, kind, name, detail, effect, request, refusals, is_interim, job }
+        let Found { kind, name, detail, effect, request, refusals, is_interim, loss, bytes_ago: _ } = self;
+        Message { protocol, kind, name, detail, effect, request, refusals, is_interim, loss }
     }
 }
 
@@ -337,8 +327,8 @@ fn decode(
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
         for found in decoder.take(side, piece)? {
             let position = Position { unread: bytes.len().saturating_add(found.bytes_ago).min(watched) };
-            let job = if decoder.holds_job() { Job::Queued } else { found.job };
-            report(Found { job, ..found }.into_message(decoder.protocol()), position);
+            let loss = if decoder.holds_job() { Loss::Turn } else { found.loss };
+            report(Found { loss, ..found }.into_message(decoder.protocol()), position);
         }
     }
     Ok(())

@@ -11,6 +11,10 @@ use std::sync::LazyLock;
 
 /// The commands whose first argument is a value or a password.
 const WITHOUT_KEY: [&str; 5] = ["AUTH", "ECHO", "HELLO", "MIGRATE", "PING"];
+/// The commands with which a driver opens a connection. They affect only that connection.
+const GREETINGS: [&str; 7] =
+    ["HELLO", "AUTH", "PING", "SELECT", "CLIENT SETINFO", "CLIENT SETNAME", "CLIENT MAINT_NOTIFICATIONS"];
+const EXPIRY_OPTIONS: [&[u8]; 4] = [b"EX", b"PX", b"EXAT", b"PXAT"];
 
 /// The reply, other than an error, by which a command says that it has changed data.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,6 +94,14 @@ pub(super) fn always_adds(verb: &str) -> bool {
     RULES.get(verb).is_some_and(|rule| rule.sign == Sign::NotNull && !rule.is_idempotent)
 }
 
+/// `name` is that of a call.
+pub fn is_greeting(name: &str) -> bool {
+    let is_named = |greeting: &&str| {
+        name.strip_prefix(greeting).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+    };
+    GREETINGS.iter().any(is_named)
+}
+
 /// Whether it takes an item from a queue.
 pub(super) fn takes(verb: &str) -> bool {
     RULES.get(verb).is_some_and(|rule| rule.sign.takes())
@@ -102,6 +114,8 @@ pub(super) struct Command {
     /// The hash of its script.
     script: Option<String>,
     is_publication: bool,
+    /// Whether a cache can do without it.
+    pub is_dispensable: bool,
 }
 
 impl Command {
@@ -120,7 +134,8 @@ impl Command {
         };
         let name = name(&verb, words, script.as_deref());
         let writing = rule(&verb, words).map(|rule| (rule, digest(&verb, value, script.as_deref())));
-        Some((name, Command { writing, script, is_publication: verb.ends_with("PUBLISH") }))
+        let is_dispensable = is_greeting(&name) || fills_cache(&verb, words);
+        Some((name, Command { writing, script, is_publication: verb.ends_with("PUBLISH"), is_dispensable }))
     }
 
     /// Whether a replica would refuse it.
@@ -178,10 +193,22 @@ impl Command {
     }
 }
 
+/// Whether it sets a key that expires. With `NX`, it takes a lock instead.
+fn fills_cache(verb: &str, words: &[Vec<u8>]) -> bool {
+    let options = words.get(3..).unwrap_or_default();
+    match verb {
+        "SETEX" | "PSETEX" => true,
+        "SET" => EXPIRY_OPTIONS.iter().any(|expiry| is_among(options, expiry)) && !is_among(options, b"NX"),
+        _ => false,
+    }
+}
+
+fn is_among(options: &[Vec<u8>], option: &[u8]) -> bool {
+    options.iter().any(|word| word.eq_ignore_ascii_case(option))
+}
+
 /// Some options change what the reply means.
 fn rule(verb: &str, words: &[Vec<u8>]) -> Option<Rule> {
-    let is_among =
-        |options: &[Vec<u8>], option: &[u8]| options.iter().any(|word| word.eq_ignore_ascii_case(option));
     let after = |count: usize| words.get(count..).unwrap_or_default();
     match verb {
         // The reply is the old value.

@@ -7,12 +7,14 @@ mod commands;
 mod reader;
 mod scripts;
 
+pub use commands::is_greeting;
+
 use super::editor::Edge;
 use super::pending::Pending;
 use super::pieces::{Piece, Want};
-use super::{Decoded, Decoder, Effect, Found, Job, Kind, Shape, Side, Undecodable, names};
+use super::{Decoded, Decoder, Effect, Found, Kind, Shape, Side, Undecodable, names};
 use commands::Command;
-use elenchus_core::call_fault::Action;
+use elenchus_core::call_fault::{Action, Loss};
 use reader::{ITEMS_MAX, Reader, Reading, Value};
 
 /// How many different commands of a transaction are in its name.
@@ -53,14 +55,19 @@ impl Awaited {
         }
     }
 
-    /// What is left of the job that it has taken, after a reply of this shape.
-    fn job_after(&self, shape: Shape) -> Job {
-        let removes = match self {
-            Awaited::Result(command) => command.removes(),
-            Awaited::Transaction(commands) => commands.iter().any(Command::removes),
-            Awaited::Queueing | Awaited::Subscription | Awaited::Refusal(_) => false,
+    /// What a fault costs at its request, or at a reply of this shape.
+    fn loss(&self, reply: Option<Shape>) -> Loss {
+        let commands = match self {
+            Awaited::Result(command) => std::slice::from_ref(command),
+            Awaited::Transaction(commands) if !commands.is_empty() => commands,
+            _ => return Loss::Unknown,
         };
-        if removes && shape == Shape::Value { Job::Removed } else { Job::Unknown }
+        match reply {
+            None if commands.iter().all(Command::takes) => Loss::Turn,
+            Some(Shape::Value) if commands.iter().any(Command::removes) => Loss::Item,
+            _ if commands.iter().all(|command| command.is_dispensable) => Loss::CacheEntry,
+            _ => Loss::Unknown,
+        }
     }
 
     fn effect(&self, call: &str, reply: &Value) -> Effect {
@@ -136,18 +143,13 @@ impl Redis {
         let (name, awaited) = self.call(name, command);
         let refusals =
             if is_refusable && awaited.needs_primary() { vec![Action::ReadOnly] } else { Vec::new() };
-        let job = if matches!(&awaited, Awaited::Result(command) if command.takes()) {
-            Job::Queued
-        } else {
-            Job::Unknown
-        };
         let found = match awaited {
             Awaited::Queueing => Vec::new(),
             _ => {
                 vec![Found {
                     detail: awaited.detail(),
                     refusals,
-                    job,
+                    loss: awaited.loss(None),
                     ..Found::new(Kind::Request, name.clone())
                 }]
             }
@@ -210,7 +212,7 @@ impl Redis {
             (found, awaited) => {
                 let request = if let Awaited::Result(command) = &awaited { command.digest() } else { None };
                 Some(Found {
-                    job: awaited.job_after(shape),
+                    loss: awaited.loss(Some(shape)),
                     detail: awaited.detail(),
                     effect: awaited.effect(&found.name, value),
                     request,

@@ -5,8 +5,9 @@
 
 use super::super::Side::{Client, Server};
 use super::super::sql::{Dialect, Query};
-use super::super::{Conversation, Effect, Job, Kind, Side, amqp, names};
+use super::super::{Conversation, Effect, Kind, Side, amqp, names};
 use super::{Turns, amqp_frame, lines, messages, mysql_packets, postgres_messages, redis_commands, sized};
+use elenchus_core::call_fault::Loss;
 use elenchus_core::random::Seed;
 
 /// What each side sends, and the effects of the replies in it.
@@ -361,16 +362,20 @@ fn a_statement_is_idempotent_unless_it_adds_rows_or_builds_on_their_values() {
 }
 
 #[test]
-fn a_job_is_gone_from_redis_only_once_a_pop_has_returned_it() {
-    for (command, reply, jobs) in [
-        ("LPOP jobs", "$1\na\n", [Job::Queued, Job::Removed]),
-        ("LPOP jobs", "$-1\n", [Job::Queued, Job::Unknown]),
-        ("RPOPLPUSH jobs active", "$1\na\n", [Job::Queued, Job::Unknown]),
-        ("EVAL redis.call('RPOP',KEYS[1]) 1 jobs", "$1\na\n", [Job::Queued, Job::Unknown]),
-        ("RPUSH jobs a", ":1\n", [Job::Unknown, Job::Unknown]),
+fn the_loss_at_a_request_to_redis_and_at_its_reply_follows_from_the_command() {
+    use Loss::{CacheEntry, Item, Turn, Unknown};
+    for (command, reply, losses) in [
+        ("LPOP jobs", "$1\na\n", [Turn, Item]),
+        ("LPOP jobs", "$-1\n", [Turn, Unknown]),
+        ("RPOPLPUSH jobs active", "$1\na\n", [Turn, Unknown]),
+        ("EVAL redis.call('RPOP',KEYS[1]) 1 jobs", "$1\na\n", [Turn, Unknown]),
+        ("SELECT 1", "+OK\n", [CacheEntry, CacheEntry]),
+        ("SET page a px 5000", "+OK\n", [CacheEntry, CacheEntry]),
+        ("SET lock a NX PX 5000", "+OK\n", [Unknown, Unknown]),
+        ("SET order EX", "+OK\n", [Unknown, Unknown]),
     ] {
         let turns = vec![redis_commands(&[command]), lines(Server, reply)];
-        let seen = Vec::from_iter(messages(&turns, || usize::MAX).iter().map(|message| message.job));
-        assert_eq!(seen, jobs, "{command}");
+        let seen = Vec::from_iter(messages(&turns, || usize::MAX).iter().map(|message| message.loss));
+        assert_eq!(seen, losses, "{command}");
     }
 }

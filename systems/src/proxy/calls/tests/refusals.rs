@@ -1,9 +1,10 @@
 //! What the server and the client get when a request is refused.
 
 use super::super::Side::{self, Client, Server};
-use super::super::{Conversation, Editor, Job, Message};
+use super::super::{Conversation, Editor, Message};
 use super::{lines, mysql_packets, postgres_messages, redis_commands, samples, sized};
 use elenchus_core::call_fault::Action::{self, Conflict, ReadOnly};
+use elenchus_core::call_fault::Loss;
 
 type Turn = (Side, Vec<u8>);
 
@@ -160,6 +161,6 @@ fn a_job_is_held_until_its_transaction_ends() {
         (pop, b'I', false),
     ] {
         connection.query(text, status);
-        assert_eq!(connection.last.take().unwrap().job == Job::Queued, holds_job, "{text}");
+        assert_eq!(connection.last.take().unwrap().loss == Loss::Turn, holds_job, "{text}");
     }
 }
