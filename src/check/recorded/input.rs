@@ -261,8 +261,10 @@ fn open(path: &Path) -> io::Result<Box<dyn Read + Send>> {
         return Ok(Box::new(io::stdin()));
     }
     if path.is_dir() {
-        let what =
-            format!("the directory contains neither {} nor a Jepsen history (history.edn)", file::HISTORY);
+        let what = format!(
+            "the directory contains neither {} nor a Jepsen history (history.edn); for a hunt or a campaign, name one of its trials",
+            file::HISTORY
+        );
         return Err(io::Error::other(what));
     }
     Ok(Box::new(ReportedFile::open(path)?))

@@ -185,6 +185,7 @@ fn print_anomaly(verdict: &Verdict, anomaly: &Anomaly, sentence: Option<&str>) {
             let sentence = without_name(&anomaly.class, sentence);
             terminal::wrapped(&format!("  {}: ", anomaly.class), sentence);
         }
+        None if anomaly.operations.is_empty() => {}
         None => output!("  {}:", anomaly.class),
     }
     print_operations(verdict, anomaly);
