@@ -2,7 +2,7 @@
 
 use super::recorded::Sightings;
 use super::scopes::{Placement, Readiness, Scopes};
-use crate::check::observers::call_faults::Scope;
+use crate::check::observers::call_faults::{Scope, brings_work};
 use elenchus_core::application_call::{ApplicationCall, Change, Occurrence, Sender, UNKNOWN_PROTOCOL};
 use elenchus_core::call_fault::{Action, CallFault, Reply};
 use elenchus_core::command_run::COMMAND;
@@ -279,10 +279,7 @@ impl<'s> Recorded<'s> {
     }
 
     fn stake(&self, change_of: impl Fn(&Target<'_>) -> Change) -> Stake {
-        let ApplicationCall { requests, values, empty, errors, pushes, .. } = *self.call;
-        let waits_or_polls = requests > values + empty + errors || empty > 0;
-        let brings_work = pushes > 0 || values > 0 && waits_or_polls;
-        if self.call.caller != COMMAND && !self.call.is_of_startup && brings_work {
+        if self.call.caller != COMMAND && !self.call.is_of_startup && brings_work(self.call) {
             return Stake::Work;
         }
         Stake::Data(self.targets.iter().map(change_of).max().unwrap_or_default())

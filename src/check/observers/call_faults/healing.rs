@@ -2,6 +2,7 @@
 
 use super::super::runs::shortfall;
 use super::judgement::{Evidence, Judgement, UNFINISHED, failure};
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::call_fault::{Action, needs_no_comparison};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::{CommandRun, Phase, WorkerCall};
@@ -41,7 +42,9 @@ impl<'e> Evidence<'e> {
         Some(match self.in_phase(Phase::NewWorkers).first() {
             Some(last) if last.failure.is_none() => {
                 let sentence = format!("{failed}; it passed once the workers were restarted");
-                stall(judged(Validity::Invalid, STALL, sentence), ceased_call(&healed, last))
+                // A call that occurred only once may be a late part of the new worker's start.
+                let ceased = ceased_calls(&healed, last).min_by_key(|call| call.values == 1);
+                stall(judged(Validity::Invalid, STALL, sentence), ceased)
             }
             None if self.has_workers => return unfinished("a run after healing did not end"),
             _ if self.is_repeatable == Some(true) && self.runs[0].failure.is_none() => {
@@ -66,7 +69,13 @@ impl<'e> Evidence<'e> {
             |run: &&CommandRun| renewed.own_calls.iter().all(|it| run.own_calls.contains(it));
         let has_asked_alike = !renewed.own_calls.is_empty() && healed.iter().all(has_sent_as_much);
         let has_killed = self.hits.iter().any(|hit| hit.fault.action == Action::KillCaller);
-        renewed.failure.is_none() && has_asked_alike && !has_killed && ceased_call(&healed, renewed).is_some()
+        // The late calls of a new worker's start seem to have ceased too.
+        let takes_work = |ceased: &WorkerCall| {
+            let is_same = |call: &&ApplicationCall| call.caller == ceased.worker && call.name == ceased.call;
+            self.calls.iter().find(is_same).is_some_and(brings_work)
+        };
+        let has_left_work = ceased_calls(&healed, renewed).any(takes_work);
+        renewed.failure.is_none() && has_asked_alike && has_left_work && !has_killed
     }
 
     fn in_phase(&self, phase: Phase) -> Vec<&'e CommandRun> {
@@ -74,13 +83,23 @@ impl<'e> Evidence<'e> {
     }
 }
 
-/// The first call that a new worker has made, and the old one no longer made. One that occurred only once may be a late
-/// part of its start.
-fn ceased_call<'r>(healed: &[&CommandRun], with_new_workers: &'r CommandRun) -> Option<&'r WorkerCall> {
+/// Whether its caller waits or polls for its values, or is sent them.
+pub(crate) fn brings_work(call: &ApplicationCall) -> bool {
+    let ApplicationCall { requests, values, empty, errors, pushes, .. } = *call;
+    let waits_or_polls = requests > values + empty + errors || empty > 0;
+    pushes > 0 || values > 0 && waits_or_polls
+}
+
+/// The calls that a new worker has made, and the old one no longer made.
+fn ceased_calls<'r>(
+    healed: &[&CommandRun],
+    with_new_workers: &'r CommandRun,
+) -> impl Iterator<Item = &'r WorkerCall> {
     let earlier = Vec::from_iter(healed.iter().flat_map(|run| &run.worker_calls));
-    let has_ceased =
-        |new: &&WorkerCall| earlier.iter().all(|old| (&old.worker, &old.call) != (&new.worker, &new.call));
-    with_new_workers.worker_calls.iter().filter(has_ceased).min_by_key(|call| call.values == 1)
+    let has_ceased = move |new: &&WorkerCall| {
+        earlier.iter().all(|old| (&old.worker, &old.call) != (&new.worker, &new.call))
+    };
+    with_new_workers.worker_calls.iter().filter(has_ceased)
 }
 
 /// A stall is known by the call that has ceased, whichever test notices it.

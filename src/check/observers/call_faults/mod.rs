@@ -10,6 +10,7 @@ mod swept;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use healing::brings_work;
 pub use swept::{Outcome, Recording, Scope, Swept};
 
 use super::idle_workers::IdleWorkers;

@@ -406,11 +406,18 @@ fn a_stall_needs_no_second_trial_if_the_command_has_asked_the_old_workers_for_th
             CommandRun { own_calls, worker_calls: taken.iter().map(of_worker).collect(), ..run }
         };
         let healed = with_calls(run(Healed, Some(Assertion)), sent, taken);
-        let renewed = with_calls(run(NewWorkers, None), &["PING", "RPUSH mail"], &["BLPOP mail"]);
+        let renewed = with_calls(run(NewWorkers, None), &["PING", "RPUSH mail"], &["HELLO", "BLPOP mail"]);
+        let calls = [("HELLO", 0), ("BLPOP mail", 3)].map(|(name, empty)| ApplicationCall {
+            caller: "mail".into(),
+            name: name.into(),
+            values: 2,
+            empty,
+            ..ApplicationCall::default()
+        });
         let runs = [run(Faults, None), healed.clone(), healed, renewed];
         let hit = hit(action);
         let mut swept = Swept::default();
-        let verdict = checker(&hit).of_faults(&runs, &[], (std::slice::from_ref(&hit), 1), &mut swept);
+        let verdict = checker(&hit).of_faults(&runs, &calls, (std::slice::from_ref(&hit), 1), &mut swept);
         assert_eq!(verdict.class.as_deref(), Some("stall"));
         swept.is_proven
     };
