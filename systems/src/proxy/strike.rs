@@ -24,7 +24,6 @@ pub struct Strike {
     call: String,
     origin: Arc<Origin>,
     detail: String,
-    loss: Loss,
     /// The digest of the request whose reply it has hit.
     request: Option<u64>,
     course: watch::Sender<Course>,
@@ -33,6 +32,7 @@ pub struct Strike {
 /// What has followed a fault so far.
 #[derive(Default)]
 struct Course {
+    loss: Loss,
     ended: Option<Instant>,
     has_given_up: bool,
     overtaken_by: Option<String>,
@@ -54,7 +54,8 @@ struct Course {
 
 impl Strike {
     pub(super) fn new(fault: CallFault, connection: &Connection, seen: &Seen) -> Strike {
-        let course = Course { withheld: seen.committed().to_vec(), ..Course::default() };
+        let course =
+            Course { loss: seen.message.loss, withheld: seen.committed().to_vec(), ..Course::default() };
         Strike {
             fault,
             node: connection.node.clone(),
@@ -64,7 +65,6 @@ impl Strike {
             call: seen.message.name.clone(),
             origin: seen.origin.clone(),
             detail: seen.message.detail.clone(),
-            loss: seen.message.loss,
             request: seen.message.request,
             course: watch::Sender::new(course),
         }
@@ -129,11 +129,22 @@ impl Strike {
                 course.retried = Some(Instant::now());
                 course.has_retry_succeeded = seen.reply() != Some(Reply::Error);
             }
+            if course.loss == Loss::Unknown && self.reveals_script(seen) {
+                course.loss = seen.message.loss;
+            }
             course.has_gone_on |= self.is_further_request(connection, seen);
-            if is_delay {
+            // Nobody else can get an item that the server has removed, so other consumers are no rivals.
+            if is_delay && course.loss != Loss::Item {
                 self.look_for_race(course, connection, seen);
             }
         });
+    }
+
+    /// Whether the fault has hit the hash of a script, and this is the same request now that its text has been sent.
+    fn reveals_script(&self, seen: &Seen) -> bool {
+        let is_same_request =
+            self.fault.action.is_at_request() && seen.reply().is_none() && seen.message.name == self.call;
+        is_same_request && self.detail.is_empty() && !seen.message.detail.is_empty()
     }
 
     fn is_further_request(&self, connection: &Connection, seen: &Seen) -> bool {
@@ -186,7 +197,7 @@ impl Strike {
             fault: self.fault.clone(),
             origin: Origin::clone(&self.origin),
             detail: self.detail.clone(),
-            loss: self.loss,
+            loss: course.loss,
             is_last_call: !course.has_gone_on,
             before_end_ms: ms(Instant::now()),
             lasted_ms: course.ended.map(ms),

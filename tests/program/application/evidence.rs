@@ -65,6 +65,7 @@ fn an_error_that_the_application_catches_is_a_violation_only_if_it_hides_a_loss(
         ("fill", "lose-request", "SET news", 2, "which a cache may ignore"),
         ("order", "lose-request", "SET order", 1, "None != 'new'"),
         ("take", "lose-reply", "LPOP jobs", 1, "None != 'render'"),
+        ("script", "lose-request", "EVAL 900b6d jobs", 2, "the job stayed in its queue"),
         ("work", "lose-request", "LPOP jobs", 2, "the job stayed in its queue"),
         ("work", "lose-request", "APPEND about", 2, "ended a function of the test"),
     ];

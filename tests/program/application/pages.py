@@ -26,6 +26,13 @@ def take() -> object:
     return None
 
 
+def take_by_script() -> object:
+    """The driver first sends only the hash of the script."""
+    with contextlib.suppress(redis.ConnectionError):
+        return server.register_script("return redis.call('LPOP', KEYS[1])")(keys=["jobs"])
+    return None
+
+
 def work(job: Callable[[], object]) -> None:
     if take():
         try:

@@ -23,6 +23,9 @@ class Pages(unittest.TestCase):
     def test_take(self) -> None:
         self.assertEqual(pages.take(), "render")
 
+    def test_script(self) -> None:
+        self.assertEqual([pages.take_by_script(), pages.take_by_script()], ["render", None])
+
     def test_work(self) -> None:
         pages.work(lambda: pages.server.append("about", "us"))
         self.assertEqual(pages.server.strlen("about"), 2)

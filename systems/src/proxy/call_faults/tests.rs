@@ -161,6 +161,26 @@ async fn a_delayed_reply_comes_when_its_caller_has_sent_the_next_call() {
 }
 
 #[tokio::test]
+async fn a_delayed_read_opens_a_race_but_a_delayed_pop_does_not() {
+    let pop = "*2\r\n$4\r\nLPOP\r\n$1\r\nk\r\n";
+    for (call, request, raced) in [("GET k", GET, Some("INCR #")), ("LPOP k", pop, None)] {
+        let setup = Setup::new(&[(Action::DelayReply, call, 1)]).await;
+        let (mut client, mut server) = setup.connect().await;
+        pass(&mut client, &mut server, request.as_bytes()).await;
+        server.write_all(b"+a\r\n").await.unwrap();
+        while setup.faults.strikes().is_empty() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        setup.call(INCR.as_bytes(), b":1\r\n").await;
+        setup.faults.strikes()[0].end();
+        client.read_exact(&mut [0; 4]).await.unwrap();
+        pass(&mut client, &mut server, INCR.as_bytes()).await;
+        pass(&mut server, &mut client, b":2\r\n").await;
+        assert_eq!(setup.faults.disarm().hits[0].raced_write.as_deref(), raced, "{call}");
+    }
+}
+
+#[tokio::test]
 async fn a_silence_lasts_until_its_caller_gives_up() {
     let setup = Setup::new(&[(Action::Silence, "GET k", 1)]).await;
     let (mut client, mut server) = setup.connect().await;
