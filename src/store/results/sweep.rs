@@ -1,13 +1,13 @@
 //! The calls of an application by the faults that they can have, and what a sweep's trials have shown of each.
 
-use super::cells::{self, Cell, Need, Recorded};
+use super::cells::{self, Cell, Need, Recorded, Stake};
 use super::recorded::{self, Sightings};
 use super::scopes::{self, Readiness, Scopes};
 use super::sweep_notes::{self, some_names};
 use super::{Ending, Row, Rows, Shard};
 use crate::check::observers::call_faults::{Outcome, Recording, Swept};
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
-use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS};
+use elenchus_core::application_call::{ApplicationCall, Change, OTHER_CALLS};
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::code_span::code;
 use elenchus_core::command_run::COMMAND;
@@ -144,8 +144,8 @@ fn marks(rows: &Rows) -> BTreeMap<(&str, &str, &str, Action), Mark> {
     marks
 }
 
-/// The faults of a shard's required cells: those that were tested, and the others. A call may come and go with a race, so
-/// one that a trial has missed counts as tested if its process has had other faults. Every write still needs its own.
+/// The faults of a shard's required cells: those that were tested, and the others. A read may come and go with a race, so
+/// one that a trial has missed counts as tested if the same kind of fault has hit another call of its process and server.
 pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFault>) {
     let marks = marks(rows);
     let reached = Vec::from_iter(swept(rows).filter(|(row, swept)| mark(row, swept) > Mark::NotReached));
@@ -157,7 +157,8 @@ pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFa
     let ways =
         BTreeSet::from_iter(aimed.filter_map(|(_, swept)| Some(way(swept.faults.first()?, &swept.way))));
     let faulted = reached.iter().filter(|(row, _)| !row.hit.is_empty()).flat_map(|(_, swept)| &swept.faults);
-    let faulted = BTreeSet::from_iter(faulted.map(|fault| (&*fault.caller, fault.server_name())));
+    let faulted =
+        BTreeSet::from_iter(faulted.map(|fault| (&*fault.caller, fault.server_name(), fault.action)));
     let is_tested = |cell @ Cell { fault, .. }: &Cell| {
         if matches!(cell.need, Need::Write | Need::Occurrence) {
             trials.contains(&(&*cell.scope, std::slice::from_ref(fault)))
@@ -166,7 +167,10 @@ pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFa
             let key = (&*fault.caller, fault.server_name(), &*fault.call, fault.action);
             match marks.get(&key) {
                 None | Some(Mark::NotTried) => false,
-                Some(Mark::NotReached) => faulted.contains(&(&*fault.caller, fault.server_name())),
+                Some(Mark::NotReached) => {
+                    cell.stake == Stake::Data(Change::None)
+                        && faulted.contains(&(&*fault.caller, fault.server_name(), fault.action))
+                }
                 Some(_) => true,
             }
         }
@@ -256,11 +260,11 @@ pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use elenchus_core::application_call::{Change, Occurrence, Sender};
+    use elenchus_core::application_call::{Occurrence, Sender};
     use elenchus_core::call_fault::Reply;
 
-    /// The calls that still need a lost reply, after trials that have hit some of them and missed the others.
-    fn left_after(reached: &[&str]) -> Vec<String> {
+    /// The calls that still need this fault, after trials that have hit some of them and missed the others.
+    fn left_after(action: Action, reached: &[&str]) -> Vec<String> {
         let call = |(name, change): (&str, Change)| {
             let firsts =
                 vec![Occurrence { reply: Some(Reply::Value), change, nth: 1, ..Occurrence::default() }];
@@ -273,22 +277,24 @@ mod tests {
             [("GET", Change::None), ("PING", Change::None), ("INCR", Change::Committed)].map(call).into();
         let recording = Swept { calls, recording: Some(Recording::default()), ..Swept::default() };
         let mut rows = Rows::from([(0, Row { sweep: Some(recording), ..Row::example(Ending::Valid, &[]) })]);
-        for cell in cells(&rows).into_iter().filter(|cell| cell.fault.action == Action::LoseReply) {
+        for cell in cells(&rows).into_iter().filter(|cell| cell.fault.action == action) {
             let is_reached = reached.contains(&&*cell.fault.call);
             let outcome = if is_reached { Outcome::Passed } else { Outcome::NotReached };
             let sweep = Some(Swept { faults: vec![cell.fault], outcome, ..Swept::default() });
-            let hit = Vec::from_iter(is_reached.then(|| "lose-reply".into()));
+            let hit = Vec::from_iter(is_reached.then(|| action.name().into()));
             rows.insert(rows.len(), Row { sweep, hit, ..Row::example(Ending::Valid, &[]) });
         }
         let (_, left) = required(&rows, Shard::WHOLE);
-        left.into_iter().filter(|fault| fault.action == Action::LoseReply).map(|fault| fault.call).collect()
+        left.into_iter().filter(|fault| fault.action == action).map(|fault| fault.call).collect()
     }
 
     #[test]
     fn a_sweep_may_miss_a_read_but_neither_a_write_nor_all_calls() {
-        assert_eq!(left_after(&["GET", "INCR"]), [""; 0]);
-        assert_eq!(left_after(&["GET", "PING"]), ["INCR"]);
-        assert_eq!(left_after(&[]), ["GET", "PING", "INCR"]);
+        for action in [Action::LoseReply, Action::DelayReply] {
+            assert_eq!(left_after(action, &["GET", "INCR"]), [""; 0]);
+            assert_eq!(left_after(action, &["GET", "PING"]), ["INCR"]);
+            assert_eq!(left_after(action, &[]), ["GET", "PING", "INCR"]);
+        }
     }
 
     #[test]
